@@ -67,8 +67,8 @@ def _resolve_path(item: Any, name: str) -> Path:
     """Resolves a path relative to the test file, else to the project's root folder."""
     next_to_test: Path = item.path.parent / name
     if next_to_test.exists():
-        return Path(next_to_test)
-    return item.config.rootpath / name
+        return next_to_test
+    return Path(item.config.rootpath, name)
 
 
 class Chaos:
