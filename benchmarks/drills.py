@@ -17,7 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills.conclusion import describe
 from tests.drill_files import drill_file
-from tests.integration.commands import COMMAND_TIMEOUT, Home
+from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home
 
 WAITS, SECONDS = 20, 3
 KILLED = """

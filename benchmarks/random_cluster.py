@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, SCHEDULER
 from pytest_k8sha.clusters.providers.twin.store import Store
 from pytest_k8sha.core.wait import eventually
-from tests.integration.whatif import source_objects as build
-from tests.integration.whatif.source_objects import ZONE, Object, manifest
+from tests.integration.whatif.helpers import source_objects as build
+from tests.integration.whatif.helpers.source_objects import ZONE, Object, manifest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

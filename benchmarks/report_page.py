@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 from pytest_k8sha import reports
 from pytest_k8sha.core import clock
-from tests.integration.browser import Visitor, chromium
+from tests.integration.helpers.browser import Visitor, chromium
 from tests.unit import problem_sample
 
 PAINTED = "await new Promise((done) => requestAnimationFrame(() => setTimeout(done)))"

@@ -1,8 +1,8 @@
-# Sourced by every script beside it: what each says for --help, and the virtual environment.
+# Sourced by every script in ci/: what each prints for --help, and the virtual environment.
 
 case ${1:-} in
   -h | --help) # the words at the head of the script
-    sed -n -e 1d -e '/^#/!q' -e 's/^# \{0,1\}//p' "$(dirname "${BASH_SOURCE[0]}")/$(basename "$0")"
+    sed -n -e 1d -e '/^#/!q' -e 's/^# \{0,1\}//p' "$0"
     exit
     ;;
 esac
@@ -61,21 +61,22 @@ is_reusable() {
   [ -z "${PYTHON:-}" ] || [ "$(installation_of "$PYTHON")" = "$(installation_of .venv/bin/python)" ]
 }
 
+# run_uv ARGUMENT…: runs the uv of .venv with pip's index, because uv reads none of pip's settings.
+run_uv() {
+  local python=$PWD/.venv/bin/python index
+  [ -x .venv/bin/uv ] || "$python" -m pip install --quiet --disable-pip-version-check --only-binary :all: uv || return
+
+  index=${PIP_INDEX_URL:-$("$python" -m pip config get global.index-url 2> /dev/null || true)}
+  env ${index:+"UV_DEFAULT_INDEX=$index"} "$python" -m uv --quiet "$@"
+}
+
 # install ARGUMENT…: like `pip install`, but only from wheels, so that no compiler runs or is downloaded.
 # It tries uv first, which needs a seventh of pip's time.
 install() {
-  local python=$PWD/.venv/bin/python index
-  local pip=("$python" -m pip install --quiet --disable-pip-version-check --only-binary :all:)
-  local uv=("$python" -m uv pip install --quiet --python "$python" --only-binary :all: --no-binary pytest-k8sha)
+  local python=$PWD/.venv/bin/python
 
-  # uv reads none of pip's settings.
-  index=${PIP_INDEX_URL:-$("$python" -m pip config get global.index-url 2> /dev/null || true)}
-  [ -z "$index" ] || uv=(env "UV_DEFAULT_INDEX=$index" "${uv[@]}")
-
-  if [ -x .venv/bin/uv ] || "${pip[@]}" uv 2> /dev/null; then
-    "${uv[@]}" "$@" 2> /dev/null && return
-  fi
-  "${pip[@]}" "$@"
+  run_uv pip install --python "$python" --only-binary :all: --no-binary pytest-k8sha "$@" 2> /dev/null && return
+  "$python" -m pip install --quiet --disable-pip-version-check --only-binary :all: "$@"
 }
 
 # requirements_of EXTRA: prints one requirement on each line. The extra `dev` includes `test`.

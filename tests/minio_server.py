@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).parents[1]
 UNAVAILABLE = 75
-"""The exit code of ``ci/minio`` on a machine that cannot provide MinIO."""
+"""The exit code of ``ci/install/minio`` on a machine that cannot provide MinIO."""
 OFFLINE = {
     "MINIO_UPDATE": "off",
     "MC_UPDATE": "off",
@@ -35,7 +35,10 @@ OFFLINE = {
 def provided(*arguments: str) -> str:
     """Returns the folder with ``minio`` and ``mc``, or for ``"image"`` the image. Skips the test if there is none."""
     done = processes.run(
-        [ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ)
+        [ROOT / "ci" / "install" / "minio", *arguments],
+        timeout=900,
+        check=False,
+        env=dict(os.environ),
     )
     if done.code == UNAVAILABLE:
         pytest.skip(f"MinIO is not available: {done.stderr.strip()[-500:]}")

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.core.processes import ProcessId
-from tests.integration.browser import Visitor, chromium
-from tests.integration.local_clusters import Made, make, provider_in
+from tests.integration.helpers.browser import Visitor, chromium
+from tests.integration.helpers.local_clusters import Made, make, provider_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

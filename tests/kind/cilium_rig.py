@@ -16,8 +16,8 @@ SELECTORS = ("k8s-app=cilium", "io.cilium/app=operator", "k8s-app=hubble-relay")
 
 
 def image() -> str:
-    """Returns the image of ci/cilium. Skips the test if this machine cannot build it."""
-    completed = processes.run([str(ROOT / "ci" / "cilium")], timeout=900, check=False)
+    """Returns the image of ci/install/cilium. Skips the test if this machine cannot build it."""
+    completed = processes.run([str(ROOT / "ci" / "install" / "cilium")], timeout=900, check=False)
     if completed.code == 75:
         pytest.skip(f"not run: {completed.stderr.strip()}")
     assert completed.code == 0, completed.stderr

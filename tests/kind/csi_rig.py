@@ -18,7 +18,7 @@ from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine
 from tests.kind.kind_clusters import ROOT
 
 ABSENT = 75
-"""The exit code of ``ci/csi`` where nobody has built them."""
+"""The exit code of ``ci/install/csi`` where nobody has built them."""
 
 PLACE = "/k8sha-csi"
 SOCKET = "/var/lib/kubelet/plugins/folders.k8sha.dev/csi.sock"
@@ -37,7 +37,7 @@ PROGRAMS = {
 def built() -> Path:
     """The programs. Skips where they are absent."""
     done = processes.run(
-        [ROOT / "ci" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ)
+        [ROOT / "ci" / "install" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ)
     )
     if done.code == ABSENT:
         pytest.skip(f"not run, since {done.stdout.strip()}")

@@ -53,7 +53,11 @@ def image(script: str, *arguments: str) -> str:
     """Returns the image that a script of ci/ builds. Skips if this machine cannot build it."""
     root = kind_clusters.ROOT
     done = processes.run(
-        [root / "ci" / script, *arguments], cwd=root, timeout=880, check=False, env=dict(os.environ)
+        [root / "ci" / "install" / script, *arguments],
+        cwd=root,
+        timeout=880,
+        check=False,
+        env=dict(os.environ),
     )
     if done.code == 75:
         pytest.skip(f"ci/{script} cannot build its image: {(done.stdout + done.stderr)[-2000:]}")

@@ -32,7 +32,7 @@ KEPT = "K8SHA_TEST_MESH"
 """Environment variable, for quick turns: ``NAME=KUBECONFIG`` of a kind cluster that has Chaos Mesh already."""
 
 CANNOT = 75
-"""The exit code of ``ci/chaos-mesh`` on a machine that cannot provide it."""
+"""The exit code of ``ci/install/chaos-mesh`` on a machine that cannot provide it."""
 
 PROGRAM = "chaos-controlle"
 """The controller in the list of processes, which has 15 characters of a name."""
@@ -116,7 +116,7 @@ def ground_in(base: Path, engine: Engine, images: Images) -> Iterator[Ground]:
 
 def _provide(*words: str) -> None:
     """Has Chaos Mesh installed; without words it is only asked whether that can be."""
-    done = processes.run([ROOT / "ci" / "chaos-mesh", *words], timeout=900, check=False)
+    done = processes.run([ROOT / "ci" / "install" / "chaos-mesh", *words], timeout=900, check=False)
     if done.code == CANNOT:
         pytest.skip(f"not run, since Chaos Mesh cannot be installed: {done.stdout.strip()}")
     assert done.code == 0, done.stdout + done.stderr

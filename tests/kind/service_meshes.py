@@ -20,7 +20,7 @@ from pytest_k8sha.suites.availability import mesh_traffic
 from pytest_k8sha.suites.tenancy import mesh_access
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import program_images
 
 Trial = Callable[[Testbed, Judge], None]

@@ -81,7 +81,7 @@ LONGEST = 600.0
 """Seconds for a trial to end; each has deadlines of its own."""
 
 CANNOT = 75
-"""The exit code of ``ci/programs`` on a machine that cannot build them."""
+"""The exit code of ``ci/install/programs`` on a machine that cannot build them."""
 
 
 Trial = Callable[["Stage"], None]
@@ -457,7 +457,7 @@ def _fill(stage: Stage, wanted: Collection[str]) -> None:
     bases = [base for base in dict.fromkeys(bases) if base in GOOD]
     if {*bases} & {"scaling", "ingress"}:
         built = processes.run(
-            [ROOT / "ci" / "programs", stage.cluster.state.details["engine"]],
+            [ROOT / "ci" / "install" / "programs", stage.cluster.state.details["engine"]],
             timeout=600,
             check=False,
         )

@@ -132,7 +132,7 @@ class Controller(Poller):
 
 def _driver() -> str:
     done = processes.run(
-        [kind_clusters.ROOT / "ci" / "csi", "driver"],
+        [kind_clusters.ROOT / "ci" / "install" / "csi", "driver"],
         timeout=900,
         check=False,
         env=dict(os.environ),

@@ -34,7 +34,11 @@ MUTANTS = mutants.load(
 def postgres_image() -> str:
     """The image of the database; made where it is absent. Skips where it cannot be had."""
     done = processes.run(
-        [ROOT / "ci" / "postgres"], cwd=ROOT, timeout=600, check=False, env=dict(os.environ)
+        [ROOT / "ci" / "install" / "postgres"],
+        cwd=ROOT,
+        timeout=600,
+        check=False,
+        env=dict(os.environ),
     )
     if done.code:
         pytest.skip(f"not run, since there is no image of PostgreSQL: {done.stdout[-2000:]}")

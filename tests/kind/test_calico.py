@@ -21,7 +21,7 @@ from pytest_k8sha.suites.availability import network_replica_loss, network_repli
 from pytest_k8sha.systems.calico import SYSTEM, checks
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import calico_rig, kind_clusters, plugin_rig
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict

@@ -18,7 +18,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import network_replica_loss
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import cilium_rig, kind_clusters, plugin_rig
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict

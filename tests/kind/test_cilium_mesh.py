@@ -28,7 +28,7 @@ from pytest_k8sha.systems.cilium.cluster_mesh import AFFINITY, GLOBAL, GLOBAL_NA
 from pytest_k8sha.systems.cilium.policy_evaluation import CLUSTER
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import cilium_mesh_rig, kind_clusters, policy_packets, trial_services
 from tests.kind.cilium_mesh_rig import Mesh
 from tests.kind.kind_clusters import Images

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.settings import bundled
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind.kind_clusters import Images
 
 

@@ -15,8 +15,8 @@ from pytest_k8sha.disaster_recovery.databases.operators import await_primary
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.partitions import CHAIN
 from pytest_k8sha.systems.postgres import SYSTEM
-from tests.integration import commands
-from tests.integration.commands import Home
+from tests.integration.helpers import commands
+from tests.integration.helpers.commands import Home
 from tests.kind import database_trials, kind_clusters, stateful_rig
 from tests.kind.kind_clusters import Images
 

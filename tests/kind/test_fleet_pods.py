@@ -22,7 +22,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.suites.failover import service_dns, service_reachability
 from tests import detection
-from tests.integration import name_server
+from tests.integration.helpers import name_server
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict

@@ -29,7 +29,7 @@ from pytest_k8sha.systems.kamaji import SYSTEM
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.options import KindOptions
 from tests import detection, third_party
-from tests.integration.guest_hosts import Host, Object, linted, problems
+from tests.integration.helpers.guest_hosts import Host, Object, linted, problems
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

@@ -8,7 +8,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import load
 from pytest_k8sha.systems.kind.command import Kind
 from pytest_k8sha.systems.postgres import SYSTEM
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import database_trials, mesh_rig, stateful_rig
 from tests.kind.mesh_rig import Stage
 

@@ -8,7 +8,7 @@ import yaml
 
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from tests.drill_files import drill_file
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind.mesh_rig import Stage, chaos
 
 

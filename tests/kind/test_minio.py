@@ -22,7 +22,7 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.minio import SYSTEM, server_loss
 from pytest_k8sha.systems.minio.discovery import discover
 from tests import detection, minio_server
-from tests.integration.commands import Home, kill
+from tests.integration.helpers.commands import Home, kill
 from tests.kind import serving_rig
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict

@@ -18,7 +18,7 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.systems.kind.engine import Engine
-from tests.integration import s3
+from tests.integration.helpers import s3
 from tests.kind import kind_clusters
 from tests.webhook import webhook
 
@@ -99,7 +99,9 @@ def shop(image: str) -> list[dict[str, Any]]:
 def site(
     engine: Engine, images: kind_clusters.Images, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Site]:
-    image = processes.run([kind_clusters.ROOT / "ci" / "image"], timeout=1800).stdout.strip()
+    image = processes.run(
+        [kind_clusters.ROOT / "ci" / "install" / "image"], timeout=1800
+    ).stdout.strip()
     with kind_clusters.fleet(
         tmp_path_factory.mktemp("nightly"), images.order("prod", nodes=1)
     ) as fleet:

@@ -27,7 +27,7 @@ from pytest_k8sha.suites.availability import database_replication
 from pytest_k8sha.systems.redis import SYSTEM
 from pytest_k8sha.systems.redis.database import RedisDatabase
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import database_trials, dump_trials
 from tests.kind.database_trials import Trials
 from tests.kind.kind_clusters import ROOT, Images

@@ -30,7 +30,7 @@ from pytest_k8sha.systems.mcs_api import checks as mcs
 from pytest_k8sha.systems.submariner import checks
 from pytest_k8sha.systems.submariner.service_meshes import Submariner
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import kind_clusters, plugin_rig, submariner_rig, trial_services
 from tests.kind.kind_clusters import Images
 from tests.kind.submariner_rig import NAMESPACE, await_connection, kubectl

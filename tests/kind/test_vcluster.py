@@ -31,7 +31,7 @@ from pytest_k8sha.systems.vcluster import SYSTEM
 from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY
 from pytest_k8sha.systems.vcluster.tenancy_models import ISOLATED
 from tests import detection, third_party
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 from tests.matrix import Matrix

@@ -24,8 +24,8 @@ from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import server
 from tests import detection
-from tests.integration import s3, velero_rig
-from tests.integration.velero_rig import Velero
+from tests.integration.helpers import s3, velero_rig
+from tests.integration.helpers.velero_rig import Velero
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import moved
 from tests.matrix import Matrix

@@ -24,7 +24,7 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.availability import volume_node_loss
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.kind import shared_storage
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import format_findings, verdict

@@ -13,9 +13,9 @@ from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
-from tests.integration.whatif import comparison, random_setups
-from tests.integration.whatif.real_faults import LiveSetUp
-from tests.integration.whatif.source_objects import TIMEOUT, create
+from tests.integration.whatif.helpers import comparison, random_setups
+from tests.integration.whatif.helpers.real_faults import LiveSetUp
+from tests.integration.whatif.helpers.source_objects import TIMEOUT, create
 from tests.kind import kind_clusters
 from tests.kind.kind_clusters import Images
 

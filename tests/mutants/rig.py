@@ -29,7 +29,7 @@ from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.mutants import Mutant, union
-from tests.integration import s3
+from tests.integration.helpers import s3
 from tests.matrix import Matrix
 from tests.mutants import fleets, setups
 from tests.mutants.outcome import SHOP, Outcome

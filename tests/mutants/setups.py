@@ -29,7 +29,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests import backup
 from pytest_k8sha.faults.probes import canary
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.etcd import snapshot
-from tests.integration import s3
+from tests.integration.helpers import s3
 from tests.mutants.outcome import SHOP
 from tests.mutants.webhook_server import WebhookServer
 

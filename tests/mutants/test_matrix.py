@@ -173,7 +173,7 @@ def test_every_check_passes_on_the_good_set_up(
     seen = {check: set(outcome.verdicts(check)) for check in checks}
     needing = {c for c in checks if CATALOGUE.checks[c].requires or CATALOGUE.checks[c].promises}
     needing |= {check for check in checks if check.startswith(DECLARED)}
-    # These need a service that fails over: tests/integration/test_failover_drills.py.
+    # These need a service that fails over: tests/integration/failover/test_failover_drills.py.
     needing |= {check for check in checks if CATALOGUE.places[check] == "failover/test_failover.py"}
     excused = {c for c in needing if seen[c] == {"not evaluated"}}
     wrong = {
@@ -185,12 +185,10 @@ def test_every_check_passes_on_the_good_set_up(
 
 
 # Those of the network, of what serves, of databases and the escapes need pods that run, and are judged in tests/kind;
-# those of Velero need its server (tests/integration/test_restore_velero.py), those of what clusters share another fleet
-# (tests/integration/test_fleet_federation.py), those of failovers a service that fails over (test_failover_drills.py),
-# some kinds of their own (test_system_contract).
+# the others need Velero, a fleet or kinds of their own, and are judged in tests/integration.
 OTHERS = {
     "addresses",  # tests/integration/setups/test_address_ranges.py
-    "monitoring",  # tests/integration/test_monitoring.py
+    "monitoring",  # tests/integration/monitoring/test_monitoring.py
     "network",
     "serving",
     "network-components",

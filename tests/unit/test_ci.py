@@ -13,17 +13,17 @@ from typing import Any
 
 import pytest
 
-from ci import history, lanes, rotation
-from ci.lane_run import LaneRun
-from ci.lanes import Lane
-from ci.scheduler import Scheduler
+from ci.runner import history, lanes, rotation
+from ci.runner.lane_run import LaneRun
+from ci.runner.lanes import Lane
+from ci.runner.scheduler import Scheduler
 from pytest_k8sha.core import clock, processes
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = sorted(
-    path for path in (ROOT / "ci").iterdir() if path.is_file() and os.access(path, os.X_OK)
+    path for path in (ROOT / "ci").rglob("*") if path.is_file() and os.access(path, os.X_OK)
 )
 
 
@@ -42,7 +42,7 @@ def test_help_says_what_a_script_does(script: Path, tmp_path: Path) -> None:
     assert (done.code, done.stderr) == (0, "")
     first = script.read_text().splitlines()[1].strip('#" ')
     assert done.stdout.startswith(first)
-    assert f"usage: ci/{script.name}" in done.stdout
+    assert f"usage: {script.relative_to(ROOT)}" in done.stdout
     assert sorted(tmp_path.iterdir()) == [programs]
 
 
@@ -140,10 +140,13 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     noticed = [
         "pytest_k8sha/core/model.py",
         "tests/conftest.py",
-        "tests/integration/commands.py",
+        "tests/integration/helpers/commands.py",
         "pytest_k8sha/systems/eks/assumptions.yaml",
     ]
-    noticed += ["tests/integration/test_production.py", "tests/integration/test_guard_audit.py"]
+    noticed += [
+        "tests/integration/command/test_production.py",
+        "tests/integration/command/test_guard_audit.py",
+    ]
     unnoticed = [
         "README.md",
         "docs/drills.md",
@@ -254,7 +257,7 @@ def test_that_hangs():
 @pytest.fixture
 def lane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lane:
     """As if ``tmp_path`` were the checkout."""
-    monkeypatch.setattr("ci.lane_run.ROOT", tmp_path)
+    monkeypatch.setattr("ci.runner.lane_run.ROOT", tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     (tmp_path / "test_some.py").write_text(TESTS)
     return Lane("some", "", "integration", 1, tests=("test_some.py",), after="first")
@@ -358,8 +361,8 @@ def test_lanes_wait_for_places_ports_and_cores(
     capsys: Any,
 ) -> None:
     """On two cores, so many of four equal lanes begin before the first one ends."""
-    monkeypatch.setattr("ci.scheduler.CORES", 2)
-    monkeypatch.setattr("ci.scheduler.PLACES", 3)
+    monkeypatch.setattr("ci.runner.scheduler.CORES", 2)
+    monkeypatch.setattr("ci.runner.scheduler.PLACES", 3)
     fields = {"group": "integration", "seconds": 1, "command": ("true",), **fields}
     equal = {name: Lane(name, "", **fields) for name in "abcd"}
     engine = {"engine": Lane("engine", "", "machine", 1, command=("true",))}
@@ -374,7 +377,7 @@ def test_narrow_lanes_leave_room_for_a_wide_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any
 ) -> None:
     """The wide lane is the last in the order, and begins beside the first."""
-    monkeypatch.setattr("ci.scheduler.PLACES", 3)
+    monkeypatch.setattr("ci.runner.scheduler.PLACES", 3)
     mixed = {
         name: Lane(name, "", "any", 1, command=("true",), places=1 + (name == "d"))
         for name in "abcd"

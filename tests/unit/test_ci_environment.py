@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from ci import changes, history, lanes
-from ci.lanes import Lane
+from ci.runner import changes, history, lanes
+from ci.runner.lanes import Lane
 from pytest_k8sha.core import processes
 
 ROOT = Path(__file__).parents[2]
@@ -75,8 +75,8 @@ def test_no_other_python_replaces_the_one_that_is_named(programs):
 
 def test_the_rotation_has_each_python_and_the_newest_for_every_second_commit(tmp_path, programs):
     checkout = tmp_path / "checkout"
-    (checkout / "ci").mkdir(parents=True)
-    for name in ("ci/python", "ci/lib.sh", "pyproject.toml"):
+    (checkout / "ci" / "install").mkdir(parents=True)
+    for name in ("ci/install/python", "ci/lib.sh", "pyproject.toml"):
         shutil.copy(ROOT / name, checkout / name)
     git(checkout, "init", "--quiet")
 
@@ -88,7 +88,9 @@ def test_the_rotation_has_each_python_and_the_newest_for_every_second_commit(tmp
     for _ in range(8):
         commit(checkout)
         env = {"PATH": str(programs), "HOME": str(tmp_path)}
-        printed = processes.run([checkout / "ci/python", "rotation"], env=env, timeout=30).stdout
+        printed = processes.run(
+            [checkout / "ci/install/python", "rotation"], env=env, timeout=30
+        ).stdout
         chosen.append(Path(printed.strip()).name)
 
     assert set(chosen) == set(names)

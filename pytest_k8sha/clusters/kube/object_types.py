@@ -1,5 +1,8 @@
-"""The fields of Kubernetes' own kinds. ``python -m ci.object_types`` generates their file from the Python client,
-whose models take about a second to import."""
+"""The fields of Kubernetes' own kinds.
+
+``python -m ci.generators.object_types`` generates their file from the Python client, whose models
+take about a second to import.
+"""
 
 from __future__ import annotations
 

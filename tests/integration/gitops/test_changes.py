@@ -17,8 +17,8 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.model import Result
 from pytest_k8sha.whatif.change.manifests import Key
-from tests.integration.federation_rig import Object, obj, open_crd
-from tests.integration.gitops.rig import ARGO, TIMEOUT, ArgoCD, Flux, Tool, installed
+from tests.integration.gitops.helpers.rig import ARGO, TIMEOUT, ArgoCD, Flux, Tool, installed
+from tests.integration.helpers.federation_rig import Object, obj, open_crd
 from tests.third_party import program
 
 SYNC, HOOK, FLUX = (

@@ -24,9 +24,19 @@ from pytest_k8sha.systems import argo_cd, flux
 from pytest_k8sha.systems.argo_cd import checks as argo_cd_checks
 from pytest_k8sha.systems.flux import checks as flux_checks
 from tests import detection
-from tests.integration import test_karmada
-from tests.integration.commands import ROOT
-from tests.integration.federation_rig import (
+from tests.integration.failover import test_karmada
+from tests.integration.failover.test_karmada import CHECKS
+from tests.integration.gitops.helpers.rig import (
+    ARGO,
+    SOURCE,
+    TIMEOUT,
+    ArgoCD,
+    Flux,
+    Tool,
+    installed,
+)
+from tests.integration.helpers.commands import ROOT
+from tests.integration.helpers.federation_rig import (
     MEMBERS,
     Object,
     assert_nothing_left,
@@ -34,8 +44,6 @@ from tests.integration.federation_rig import (
     obj,
     webhook_that_needs_the_hub,
 )
-from tests.integration.gitops.rig import ARGO, SOURCE, TIMEOUT, ArgoCD, Flux, Tool, installed
-from tests.integration.test_karmada import CHECKS
 
 MANUAL = (ROOT / "docs" / "multi-cluster.md").read_text()
 (FOLDER,) = re.findall(r"```yaml\n(# k8sha-trial/objects.yaml.*?)```", MANUAL, re.DOTALL)

@@ -19,8 +19,8 @@ from pytest_k8sha.core.clock import epoch
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.settings import Settings
-from tests.integration.local_clusters import make, provider_in
-from tests.integration.rules.control_plane import ControlPlane
+from tests.integration.helpers.local_clusters import make, provider_in
+from tests.integration.rules.helpers.control_plane import ControlPlane
 
 COMPARED = pytest.StashKey[tuple[str, dict[str, int]]]()
 CONTROLLERS = (

@@ -17,7 +17,7 @@ from pytest_k8sha.rules.tenancy.quota_scopes import PodTraits
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.rules.workloads import containers
 from pytest_k8sha.rules.workloads.model import HOST, Inventory, Workload
-from tests.integration.rules.control_plane import (
+from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
     ControlPlane,

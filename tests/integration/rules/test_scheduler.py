@@ -7,7 +7,13 @@ from random import Random
 
 from pytest_k8sha.rules.workloads import spread
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from tests.integration.rules.control_plane import ControlPlane, Object, manifest, pod_of, workload
+from tests.integration.rules.helpers.control_plane import (
+    ControlPlane,
+    Object,
+    manifest,
+    pod_of,
+    workload,
+)
 
 EFFECTS = ["NoSchedule", "NoExecute", "PreferNoSchedule"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

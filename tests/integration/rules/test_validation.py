@@ -13,8 +13,8 @@ import yaml
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
-from tests.integration.rules import edits
-from tests.integration.rules.control_plane import (
+from tests.integration.rules.helpers import edits
+from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     ControlPlane,
     Object,

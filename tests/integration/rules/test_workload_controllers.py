@@ -15,7 +15,7 @@ from pytest_k8sha.faults.chaos.preflight import pod_risks
 from pytest_k8sha.rules.workloads import budgets, references, scale_down
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.suites.availability.eviction import evict
-from tests.integration.rules.control_plane import (
+from tests.integration.rules.helpers.control_plane import (
     CONTAINER,
     DEADLINE,
     ControlPlane,

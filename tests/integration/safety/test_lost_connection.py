@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import sys
 
-from tests.integration.commands import Home
-from tests.integration.safety.relay import relay
+from tests.integration.helpers.commands import Home
+from tests.integration.safety.helpers.relay import relay
 from tests.webhook import webhook
 
 CLUSTER = "--cluster=prod=context"

@@ -16,7 +16,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.disaster_recovery.backup.manifests import backup
 from pytest_k8sha.reports import exceptions, exceptions_file
 from pytest_k8sha.reports.findings import stable
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 
 API = "rbac.authorization.k8s.io/v1"
 CHARACTERS = "aZ.:-_ ?#\\\"'*{}$&+/%\t\n\r\x00\x1b\x7f\x85\xa0é\u200b\u2028\u2029\u202e\ufeff名🙂"

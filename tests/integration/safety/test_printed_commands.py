@@ -22,7 +22,7 @@ from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.text import printable
 from pytest_k8sha.reports.fix_plan import Target
 from tests.hostile_names import names
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 
 RBAC = "rbac.authorization.k8s.io/v1"
 LABEL = "test.k8sha.dev/hostile-names"

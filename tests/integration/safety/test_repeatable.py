@@ -20,8 +20,8 @@ from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.problems import problems
 from pytest_k8sha.rules import mutants
 from tests.conftest import kept
-from tests.integration.commands import Home
-from tests.integration.setups.lab import Lab
+from tests.integration.helpers.commands import Home
+from tests.integration.setups.helpers.lab import Lab
 from tests.third_party import data
 
 RBAC = "rbac.authorization.k8s.io/v1"
@@ -159,7 +159,9 @@ def repeated_runs(home, cluster, count, **env):
     runs = []
     for seed in range(1, count + 1):
         out, log = home.work / f"out-{seed}", home.work / f"shuffled-{seed}"
-        plugin = {"PYTEST_PLUGINS": "tests.integration.safety.shuffled_lists"} if runs else {}
+        plugin = (
+            {"PYTEST_PLUGINS": "tests.integration.safety.helpers.shuffled_lists"} if runs else {}
+        )
         variables = {"PYTHONHASHSEED": str(seed), "SHUFFLE_LOG": str(log), **plugin, **env}
         done = home.run(
             "run", "--impact", "observe", "--cluster", cluster, "--out", out, **variables

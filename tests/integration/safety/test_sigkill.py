@@ -12,8 +12,8 @@ from pytest_k8sha.core import processes
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.pdf import BROWSERS
-from tests.integration.commands import COMMAND, Home
-from tests.integration.safety.relay import relay
+from tests.integration.helpers.commands import COMMAND, Home
+from tests.integration.safety.helpers.relay import relay
 
 CLUSTER = "--cluster=prod=context"
 SCRIPT = "timeout 300 sh -c 'touch {ready}; sleep 300; true' & wait"

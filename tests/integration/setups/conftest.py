@@ -10,8 +10,8 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from tests.conftest import kept
-from tests.integration.commands import Home
-from tests.integration.setups.lab import Lab
+from tests.integration.helpers.commands import Home
+from tests.integration.setups.helpers.lab import Lab
 
 
 @pytest.fixture(scope="module")

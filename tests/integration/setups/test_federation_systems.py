@@ -25,13 +25,13 @@ from pytest_k8sha.rules.system_checks import checks_by_id
 from pytest_k8sha.suites.failover.federation_sample import outage
 from pytest_k8sha.systems import argo_cd, flux, karmada, kubefed, ocm
 from tests import detection
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 from tests.third_party import data
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.registry import System
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 CRDS = {
     karmada.SYSTEM: (

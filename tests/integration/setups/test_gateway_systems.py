@@ -21,13 +21,13 @@ from pytest_k8sha.systems.haproxy import checks as haproxy_checks
 from pytest_k8sha.systems.keepalived import checks as keepalived_checks
 from pytest_k8sha.systems.submariner import checks as submariner_checks
 from pytest_k8sha.systems.submariner.service_meshes import Submariner
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 import json
 

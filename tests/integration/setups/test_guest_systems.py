@@ -16,12 +16,12 @@ from pytest_k8sha.rules.mutants import Change, Mutant
 from pytest_k8sha.rules.system_checks import CHECKS
 from pytest_k8sha.systems import cluster_api, kamaji, kcp, vcluster
 from tests import detection
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.registry import System
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 SYSTEMS = (kamaji.SYSTEM, kcp.SYSTEM, cluster_api.SYSTEM)
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")

@@ -10,7 +10,7 @@ import yaml
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 TENANTS = (
     "client",

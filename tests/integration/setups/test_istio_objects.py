@@ -12,11 +12,11 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems.istio import SYSTEM
 from pytest_k8sha.systems.istio.service_meshes import Istio
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 from tests.third_party import data
 
 if TYPE_CHECKING:
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 KINDS = ("VirtualService", "DestinationRule", "Gateway")
 POLICIES = ("AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication")

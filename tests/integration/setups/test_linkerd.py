@@ -14,11 +14,11 @@ from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
 from pytest_k8sha.systems.linkerd.service_meshes import Linkerd
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")
 MUTANTS = mutants.load([linkerd.SYSTEM.fixtures / "mutants" / "linkerd"])

@@ -9,7 +9,7 @@ from pytest_k8sha.reports import openreports
 from tests.unit.rules.lint.test_rendering import SERVICE, WEB
 
 if TYPE_CHECKING:
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 
 def stored(lab: Lab, text: str) -> list[dict[str, Any]]:

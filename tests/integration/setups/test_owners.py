@@ -19,7 +19,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import inventory, operators, references, spread
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_ready
 from pytest_k8sha.suites.availability.broken_workloads import BrokenWorkloads
-from tests.integration.setups.lab import Lab
+from tests.integration.setups.helpers.lab import Lab
 
 Object = dict[str, Any]
 Results = dict[str, Result]

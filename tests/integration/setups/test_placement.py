@@ -26,7 +26,7 @@ from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
 from pytest_k8sha.rules.workloads import inventory
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, is_serving
 from pytest_k8sha.suites.availability import draining
-from tests.integration.setups.lab import Lab
+from tests.integration.setups.helpers.lab import Lab
 
 Object = dict[str, Any]
 SELECTOR = {"matchLabels": {"app": "web"}}

@@ -18,7 +18,7 @@ from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.rules.tenancy import container_logs as diagnostic_logs
 from pytest_k8sha.rules.tenancy.object_reader import Reader
-from tests.integration.setups.lab import Lab
+from tests.integration.setups.helpers.lab import Lab
 
 CRD = """apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

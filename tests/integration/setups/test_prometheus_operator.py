@@ -16,7 +16,7 @@ from tests.unit.systems.prometheus.linting import codes, custom, rule_object
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.registry import System
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 PLURALS = {
     "Prometheus": "prometheuses",

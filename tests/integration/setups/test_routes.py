@@ -18,7 +18,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.rules.workloads import admission_requests
 from pytest_k8sha.suites.tenancy import ingresses
-from tests.integration.setups.lab import Lab
+from tests.integration.setups.helpers.lab import Lab
 
 API = "gateway.networking.k8s.io/v1"
 CERTIFICATE = base64.b64encode(

@@ -17,12 +17,12 @@ from pytest_k8sha.systems.longhorn import checks as longhorn_checks
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.rook import checks as rook_checks
 from tests import detection
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.registry import System
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 CHECKS = {
     rook.SYSTEM: {

@@ -22,14 +22,14 @@ from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.suites.tenancy import admission_policies, exemptions, shared_quota
 from pytest_k8sha.systems import capsule, hnc, rancher
 from tests import detection
-from tests.integration.statuses import kept
+from tests.integration.helpers.statuses import kept
 from tests.unit.rules.lint.test_tenants import GOOD as LINTED
 from tests.unit.rules.lint.test_tenants import MISTAKES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core.registry import System
-    from tests.integration.setups.lab import Lab
+    from tests.integration.setups.helpers.lab import Lab
 
 SYSTEMS = (capsule.SYSTEM, hnc.SYSTEM)
 MUTANTS = [

@@ -10,7 +10,7 @@ from pytest_k8sha.reports import load
 from pytest_k8sha.reports.findings import match, of_result
 from pytest_k8sha.reports.legacy_findings import without_count
 from pytest_k8sha.reports.model import Result
-from tests.integration.setups.lab import Lab
+from tests.integration.setups.helpers.lab import Lab
 from tests.unit.compat.upgrade import UPGRADE, unpack
 
 WITHDRAWN = {("AVL-WRK-003", "StatefulSet shop/db container db", "missing-prestop")}

@@ -16,7 +16,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports.screen import rows
 from pytest_k8sha.reports.terminal import ROWS
 from pytest_k8sha.rules.workloads.model import ZONE
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

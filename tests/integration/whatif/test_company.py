@@ -6,9 +6,9 @@ from pathlib import Path
 
 from pytest_k8sha import reports
 from pytest_k8sha.core.processes import ProcessId
-from tests.integration.commands import Home
-from tests.integration.local_clusters import make, provider_in
-from tests.integration.whatif import company
+from tests.integration.helpers.commands import Home
+from tests.integration.helpers.local_clusters import make, provider_in
+from tests.integration.whatif.helpers import company
 
 RECOMMENDATIONS, QUERY = "Deployment shop/recommendations", "Deployment search/query"
 IN_EVERY_SWEEP = {(RECOMMENDATIONS, "missing-reference"), ("Pod media/sftp", "no-controller")}

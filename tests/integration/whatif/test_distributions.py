@@ -15,10 +15,10 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually
 from tests.conftest import kept
-from tests.integration.commands import Home
-from tests.integration.setups.lab import Lab
-from tests.integration.whatif import distribution
-from tests.integration.whatif import source_objects as build
+from tests.integration.helpers.commands import Home
+from tests.integration.setups.helpers.lab import Lab
+from tests.integration.whatif.helpers import distribution
+from tests.integration.whatif.helpers import source_objects as build
 
 SOURCE = "lab=local,nodes=1,node-grace=600,admission-off=MutatingAdmissionWebhook+ValidatingAdmissionWebhook"
 OF_THE_LOCAL_SERVERS = ("AVL-API", "AVL-CRT-001")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.reports import make
-from tests.integration.browser import (
+from tests.integration.helpers.browser import (
     LAPTOP,
     PHONE,
     accessibility_violations,
@@ -19,7 +19,7 @@ from tests.unit.reports.test_whatif_answer import company, large
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.integration.browser import Visitor
+    from tests.integration.helpers.browser import Visitor
 
 
 @pytest.mark.parametrize(("size", "dark"), [(LAPTOP, False), (PHONE, True)])

@@ -17,7 +17,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.reports import load
 from tests.beside import served
 from tests.conftest import kept
-from tests.integration.commands import COMMAND, COMMAND_TIMEOUT, ROOT, Home
+from tests.integration.helpers.commands import COMMAND, COMMAND_TIMEOUT, ROOT, Home
 
 FIXTURES = ROOT / "fixtures" / "outages"
 PAGE = (ROOT / "docs" / "performance.md").read_text().partition("## Public outages\n\n")[2]

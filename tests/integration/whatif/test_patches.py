@@ -16,8 +16,8 @@ from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
-from tests.integration.commands import Home
-from tests.integration.whatif import source_objects as objects
+from tests.integration.helpers.commands import Home
+from tests.integration.whatif.helpers import source_objects as objects
 
 POLICY = """
 apiVersion: admissionregistration.k8s.io/v1

@@ -13,9 +13,9 @@ from pathlib import Path
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
-from tests.integration.local_clusters import client_of, make, provider_in
-from tests.integration.whatif import comparison, random_setups, source_objects
-from tests.integration.whatif.real_faults import LiveSetUp
+from tests.integration.helpers.local_clusters import client_of, make, provider_in
+from tests.integration.whatif.helpers import comparison, random_setups, source_objects
+from tests.integration.whatif.helpers.real_faults import LiveSetUp
 
 FIRST = int(os.environ.get("K8SHA_TEST_SEED", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("K8SHA_TEST_SETUPS", "10")))

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules import mutants
 from tests import detection
-from tests.integration.commands import Home, kill
+from tests.integration.helpers.commands import Home, kill
 from tests.integration.setups.conftest import lab  # noqa: F401
 
 FOLDER = Path(__file__).parents[3] / "fixtures" / "mutants"

@@ -32,9 +32,9 @@ from pytest_k8sha.rules.workloads.restarts import pod_security
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
 from pytest_k8sha.suites.availability import restarts
 from tests import detection, image_registry
-from tests.integration.commands import Home
-from tests.integration.local_clusters import make, provider_in
-from tests.integration.test_kubectl import kubectl  # noqa: F401
+from tests.integration.clusters.test_kubectl import kubectl  # noqa: F401
+from tests.integration.helpers.commands import Home
+from tests.integration.helpers.local_clusters import make, provider_in
 
 Json = dict[str, Any]
 GOOD = list(yaml.safe_load_all(bundled("fixtures", "workloads", "restarts.yaml").read_text()))

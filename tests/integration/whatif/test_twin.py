@@ -40,7 +40,7 @@ from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import scenarios, sweep
 from pytest_k8sha.whatif.bare_copy import UsedCopy
-from tests.integration.commands import COMMAND_TIMEOUT, Home
+from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home
 
 wait = partial(eventually, timeout=180)
 CANARIES = (b"CANARY", base64.b64encode(b"CANARY"))

@@ -19,8 +19,8 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from tests.integration.local_clusters import make, provider_in
-from tests.integration.test_production import LEAK, SKIP, Production
+from tests.integration.command.test_production import LEAK, SKIP, Production
+from tests.integration.helpers.local_clusters import make, provider_in
 
 Results = dict[str, dict[str, Any]]
 TENANTS = ("acme", "globex")
@@ -204,7 +204,7 @@ def test_the_verdicts_are_those_of_the_source(source: Source) -> None:
         f"--check={','.join(checks)}",
         "--",
         "-p",
-        "tests.integration.whatif.writable_tenants",
+        "tests.integration.whatif.helpers.writable_tenants",
     )
     assert {c: outcome(source.on_twin[c]) for c in checks} == {c: outcome(real[c]) for c in checks}
     assert {

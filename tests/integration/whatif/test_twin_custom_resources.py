@@ -16,7 +16,7 @@ from pytest_k8sha.clusters.providers.twin import control_plane, provider, snapsh
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from tests import third_party
-from tests.integration.commands import Home
+from tests.integration.helpers.commands import Home
 from tests.integration.whatif.test_twin import SPEC, leaks, opened, wait
 
 OBJECTS = list(

@@ -14,7 +14,7 @@ from pytest_k8sha.whatif.upgrade.api_usage import LAST_APPLIED
 from pytest_k8sha.whatif.upgrade.node_labels import CONTROL_PLANE, MASTER
 from tests import detection
 from tests.conftest import kept
-from tests.integration.commands import ROOT, Home
+from tests.integration.helpers.commands import ROOT, Home
 
 MUTANTS = [
     m for m in mutants.load([ROOT / "fixtures" / "mutants"]).values() if m.suite == "upgrade"

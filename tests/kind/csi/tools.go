@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package tools names the programs of others that ci/csi builds beside the driver.
+// Package tools names the programs of others that ci/install/csi builds beside the driver.
 package tools
 
 import (

@@ -1,4 +1,4 @@
-# The least that runs Cilium on a kind cluster without a network plugin. `${image}` is the image of ci/cilium.
+# The least that runs Cilium on a kind cluster without a network plugin. `${image}` is the image of ci/install/cilium.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: cilium, namespace: kube-system}

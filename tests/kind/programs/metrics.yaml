@@ -1,4 +1,4 @@
-# The metrics API of a test cluster, under the names of the metrics server. `${programs}` is the image of ci/programs.
+# The metrics API of a test cluster, under the names of the metrics server. `${programs}` is the image of ci/install/programs.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: metrics-server, namespace: kube-system}

@@ -30,7 +30,7 @@ spec:
 PROGRAM = """
 import json
 from pathlib import Path
-from ci.check_index import generate
+from ci.generators.check_index import generate
 from pytest_k8sha.rules import check_index
 
 # What ci/docs does, for a folder of suites that has only the new check.

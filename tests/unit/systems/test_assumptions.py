@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.faults.probes import control_plane, managed_control_plane
 from pytest_k8sha.rules.workloads import container_shutdown, ingresses
 from pytest_k8sha.rules.workloads.inventory import is_judged

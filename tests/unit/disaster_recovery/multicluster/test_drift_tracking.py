@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.disaster_recovery.multicluster import drift
 
 GITOPS = systems.load("gitops")

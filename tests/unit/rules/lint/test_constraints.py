@@ -13,7 +13,7 @@ import yaml
 from pytest_k8sha.clusters.kube import object_types
 from pytest_k8sha.rules.lint import constraints, files
 from pytest_k8sha.rules.lint.linter import lint
-from tests.integration.rules import edits
+from tests.integration.rules.helpers import edits
 from tests.unit.rules.lint.test_repeatable import set_ups
 
 VALID = list(yaml.safe_load_all(Path(edits.__file__).with_name("valid_objects.yaml").read_text()))

@@ -235,7 +235,7 @@ def test_what_cannot_be_applied_is_one_finding(
 
 
 def test_the_linter_knows_each_field_of_the_client() -> None:
-    """After an upgrade of the client, run ``python -m ci.object_types``."""
+    """After an upgrade of the client, run ``python -m ci.generators.object_types``."""
     for name in (
         "V1PodSpec",
         "V1Container",

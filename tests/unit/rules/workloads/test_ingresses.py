@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import ingresses

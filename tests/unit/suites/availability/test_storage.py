@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci import systems
+from ci.generators import systems
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Impact, Verdict

@@ -1,0 +1,91 @@
+"""Generates docs/checks.md, docs/matrix.md and the index of `k8sha catalog` from the checks."""
+
+from __future__ import annotations
+
+import json
+from itertools import groupby
+from pathlib import Path
+
+from pytest_k8sha.cli import catalog
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.catalogue import Catalogue
+from pytest_k8sha.rules.lint import reference
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def checks_page() -> str:
+    """Returns the page that lists the checks of each suite."""
+    lines = [
+        "# Checks",
+        "",
+        (
+            "`k8sha explain ID` says why a check matters and how to fix a failure. A check runs only on a cluster that "
+            "allows its *impact* and has what it *requires*. *Controls* are the requirements of audit frameworks that "
+            "it gives evidence for. The [detection matrix](matrix.md) lists the broken set-ups that each check must "
+            "fail on. Generated from the code by `ci/docs`."
+        ),
+    ]
+    for suite, checks in groupby(
+        catalog.described(catalog.read()), key=lambda check: check["suite"]
+    ):
+        lines += ["", f"## {suite.capitalize()}"]
+        for check in checks:  # with a heading for each, a search for an id leads to the check
+            lines += ["", f"### {check['id']}", "", f"{check['title']}.", ""]
+            lines.append(f"- Severity: {check['severity']}. Impact: {check['impact']}.")
+            if check["requires"]:
+                lines.append("- Requires: " + ", ".join(f"`{name}`" for name in check["requires"]))
+            lines.append(
+                "- Causes: "
+                + ", ".join(dict.fromkeys(f"`{cause['name']}`" for cause in check["causes"]))
+            )
+            if also := [
+                name
+                for name, key in (("manifests", "on_manifests"), ("a copy", "on_copy"))
+                if check[key]
+            ]:
+                lines.append("- Also runs on: " + ", ".join(also))
+            if check["controls"]:
+                lines.append("- Controls: " + ", ".join(check["controls"]))
+    return "\n".join(lines) + "\n"
+
+
+def matrix_page() -> str:
+    """Returns the page that lists each check with the mutants on which it must fail."""
+    known = mutants.built_in().values()
+    lines = [
+        "# The detection matrix",
+        "",
+        (
+            "Every check must pass on a good set-up, and fail on these mutants: set-ups that are broken on purpose "
+            "(`fixtures/mutants/`). Each pair is tested on real clusters: by `tests/mutants` and `tests/integration` "
+            "on local clusters, and by `tests/kind` if pods must run. `tests/mutants` and `tests/kind` print their "
+            "results. Generated from the mutants by `ci/docs`."
+        ),
+        "",
+        "The mutant `handbook` is a tenant that is set up as in typical introductory guides, with their usual gaps.",
+        "",
+        "| check | rule | must fail on |",
+        "|---|---|---|",
+    ]
+    for check, spec in sorted(Catalogue.of([ROOT / "suites"]).checks.items()):
+        names = sorted(mutant.name for mutant in known if check in mutant.checks)
+        lines.append(f"| {check} | {spec.title} | {', '.join(names)} |")
+    return "\n".join(lines) + "\n"
+
+
+def catalog_index() -> str:
+    """Returns what `k8sha catalog` and `k8sha explain` would otherwise import the checks and the linter for."""
+    catalogue = catalog.read()
+    tables = {
+        "places": catalogue.places,
+        "mutants": catalogue.mutants,
+        "lint_rules": reference.descriptions(),
+    }
+    parts = []
+    for name, table in tables.items():  # one line for each id
+        rows = ",\n".join(
+            f'"{key}": {json.dumps(table[key], ensure_ascii=False)}' for key in sorted(table)
+        )
+        parts.append(f'"{name}": {{\n{rows}\n}}')
+    return "{\n" + ",\n".join(parts) + "\n}\n"

@@ -1,0 +1,156 @@
+"""Generates docs/options.md from the options of pytest, the providers and the command `k8sha`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from pytest_k8sha.cli.app import COMMANDS, GROUPS, app
+from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.clusters.spec import ClusterOrder, TenantOrder
+from pytest_k8sha.core.settings import ENVIRONMENT
+from pytest_k8sha.plugin.options import add_options
+from pytest_k8sha.rules.tenancy.models.registry import Models
+
+
+def page() -> str:
+    """Returns the text of the page."""
+    environment = [f"| `{name}` | {text} |" for name, text in ENVIRONMENT.items()]
+    lines = [
+        "# Options and commands",
+        "",
+        "Generated from the code by `ci/docs`.",
+        "",
+        "## pytest",
+        "",
+        *pytest_options(),
+        "",
+        "## Clusters",
+        "",
+        (
+            "`--k8sha-cluster NAME=PROVIDER[:ARGUMENT][,key=value…]`, or the same keys in a fleet file "
+            "(`k8sha schema fleet`)."
+        ),
+        "",
+        *provider_keys(),
+        "## Tenants",
+        "",
+        (
+            "Set these keys under `tenants` of a cluster in a fleet file, or use `tenants=MODEL[:ARGUMENT]`. See "
+            "[tenancy models](tenancy-models.md)."
+        ),
+        "",
+        *tenant_keys(),
+        "## Environment variables",
+        "",
+        "| variable | meaning |",
+        "|---|---|",
+        *environment,
+        "",
+        "## The command `k8sha`",
+        "",
+        *command_options(),
+    ]
+    return "\n".join(lines).rstrip() + "\n"
+
+
+def pytest_options() -> list[str]:
+    """The plugin's options and ini settings, as pytest's parser holds them."""
+
+    class Parser:
+        def __init__(self) -> None:
+            self.rows: list[str] = []
+            self.settings: list[str] = []
+
+        def getgroup(self, *_: Any, **__: Any) -> Parser:
+            return self
+
+        def addoption(self, name: str, **given: Any) -> None:
+            value = given.get("metavar") or "|".join(given.get("choices") or ())
+            usage = f"{name} {value}".strip()
+            # The site shows the backslash of an escaped bar between backticks.
+            shown = f"<code>{usage.replace('|', '&#124;')}</code>" if "|" in usage else f"`{usage}`"
+            self.rows.append(f"| {shown} | {given['help']} |")
+
+        def addini(self, name: str, text: str, **given: Any) -> None:
+            default = f" (default: `{given['default']}`)" if given.get("default") else ""
+            self.settings.append(f"| `{name}` | {text}{default} |")
+
+    parser = Parser()
+    add_options(parser)  # type: ignore[arg-type]
+    head = ["| option | meaning |", "|---|---|"]
+    return [
+        *head,
+        *parser.rows,
+        "",
+        "In `pytest.ini` or `pyproject.toml`:",
+        "",
+        "| setting | meaning |",
+        "|---|---|",
+        *parser.settings,
+    ]
+
+
+def command_options() -> list[str]:
+    """The command's own help, one section a subcommand."""
+    lines = ["| purpose | command | what it does |", "|---|---|---|"]
+    for heading, rows in GROUPS.items():
+        for index, name in enumerate(", ".join(rows).split(", ")):
+            lines.append(
+                f"| {'' if index else heading} | [`{name}`](#k8sha-{name}) | {COMMANDS[name][1]} |"
+            )
+    lines.append("")
+
+    def section(command: click.Command, path: str, parent: click.Context | None) -> None:
+        settings = {**command.context_settings, "max_content_width": 100, "terminal_width": 100}
+        context = click.Context(command, info_name=path.split()[-1], parent=parent, **settings)
+        if parent:
+            level = "#" * (len(path.split()) + 1)
+            lines.extend(
+                [f"{level} `{path}`", "", "```text", command.get_help(context).rstrip(), "```", ""]
+            )
+        if isinstance(command, click.Group):
+            for name in command.list_commands(context):
+                found = command.get_command(context, name)
+                assert found  # noqa: S101
+                section(found, f"{path} {name}", context)
+
+    section(app, "k8sha", None)
+    return lines
+
+
+def provider_keys() -> list[str]:
+    """The keys of each provider, from its pydantic model."""
+    registry = Registry()
+    return keys(
+        [
+            ("every provider", ClusterOrder),
+            *((f"`{n}`", registry.get(n).options) for n in registry.names),
+        ]
+    )
+
+
+def tenant_keys() -> list[str]:
+    """The keys of a tenant, and those of each tenancy model."""
+    models = Models()
+    own = [(f"`{name}`", models.get(name).options) for name in models.names]
+    return keys(
+        [
+            ("every model", TenantOrder),
+            *((title, model) for title, model in own if model.model_fields),
+        ]
+    )
+
+
+def keys(models: list[tuple[str, Any]]) -> list[str]:
+    """A table of the fields of each pydantic model."""
+    lines: list[str] = []
+    for title, model in models:
+        lines += [f"### {title}", "", "| key | default | meaning |", "|---|---|---|"]
+        for name, field in model.model_fields.items():
+            default = "" if field.is_required() else field.get_default(call_default_factory=True)
+            shown = "" if default is None or default == [] else f"`{default}`"
+            lines.append(f"| `{name}` | {shown} | {field.description or ''} |")
+        lines.append("")
+    return lines

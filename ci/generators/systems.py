@@ -1,0 +1,147 @@
+"""What the product assumes of other systems (`assumptions.yaml`), and the page that is made of it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Literal
+
+import yaml
+from pydantic import BaseModel, ConfigDict, Field
+
+FOLDER = Path(__file__).resolve().parents[2] / "pytest_k8sha" / "systems"
+
+HEAD = """\
+# Which other systems are supported, and which versions?
+
+Made from `assumptions.yaml` by `ci/docs`.
+
+The checks read the objects of other systems as the systems' own sources describe them. *Supported* are the versions
+from the oldest to the newest one whose source was found to have each value below. A system that is not in this table is
+judged by its Kubernetes objects alone.
+
+| level | meaning |
+|---|---|
+| manifests | `k8sha lint` finds its mistakes before they are deployed |
+| state | read-only checks judge its objects and their status on a cluster |
+| behaviour | trials with traffic, writes or faults passed against the real program, in the version under *ran* |
+
+Without the level *behaviour*, a system's trials, if it has any, were not run against the real program. A system without
+any level has no checks of its own; other checks take its objects into account.
+"""
+
+
+class Assumption(BaseModel):
+    """One value, or several. ``at`` is the file of the source that has it, or an address; ``text`` is how that file
+    writes it, where it differs. ``since`` is the first version that has it."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    value: str | list[str] = Field(alias="is")
+    text: str | list[str] = ""
+    at: str = ""
+    says: str
+    since: str = ""
+
+    @property
+    def values(self) -> list[str]:
+        return [self.value] if isinstance(self.value, str) else self.value
+
+
+class System(BaseModel):
+    """One file. ``groups`` are the API groups, and the domains of labels, that modules of the product read. ``ran`` is
+    the version of the real program against which the tests passed."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    system: str
+    source: str
+    versions: list[str]
+    groups: list[str]
+    page: str
+    read: str
+    levels: list[Literal["manifests", "state", "behaviour"]] = []
+    ran: str = ""
+    assumed: dict[str, Assumption] = Field(min_length=1)
+    not_judged: list[str] = Field(min_length=1)
+
+    def __getitem__(self, name: str) -> str:
+        """The only value of an assumption."""
+        (value,) = self.assumed[name].values
+        return value
+
+    def each(self, name: str) -> list[str]:
+        """The values of an assumption."""
+        return self.assumed[name].values
+
+    @property
+    def supported(self) -> str:
+        """The versions, as the page has them."""
+        if not self.versions:
+            return "the current one"
+        return " to ".join(
+            dict.fromkeys("the main branch" if v == "HEAD" else f"`{v}`" for v in self.versions)
+        )
+
+
+def load(name: str) -> System:
+    """One system by the name of its folder."""
+    return System.model_validate(
+        yaml.safe_load((FOLDER / name.replace("-", "_") / "assumptions.yaml").read_text())
+    )
+
+
+def every() -> dict[str, System]:
+    """All systems by the names of their folders."""
+    names = sorted(path.parent.name.replace("_", "-") for path in FOLDER.glob("*/assumptions.yaml"))
+    return {name: load(name) for name in names}
+
+
+def page() -> str:
+    """docs/systems.md."""
+    systems = sorted(every().values(), key=lambda system: system.system.lower())
+    lines = [HEAD, "| system | levels | ran | supported | what is read |", "|---|---|---|---|---|"]
+    for s in systems:
+        cells = (
+            f"[{s.system}](#{_anchor(s.system)})",
+            ", ".join(s.levels),
+            s.ran,
+            s.supported,
+            s.read,
+        )
+        lines.append(f"| {' | '.join(cells)} |")
+    for system in systems:
+        page_name = system.page.removesuffix(".md").replace("-", " ")
+        lines += ["", f"## {system.system}", f"What is judged: [{page_name}]({system.page}).", ""]
+        lines += ["| assumed | meaning | source |", "|---|---|---|"]
+        lines += [_row(system, assumption) for assumption in system.assumed.values()]
+        lines += ["", "Not judged:", "", *(f"- {text}" for text in system.not_judged)]
+    return "\n".join(lines) + "\n"
+
+
+def _row(system: System, assumption: Assumption) -> str:
+    values = ", ".join(f"`{value}`" for value in assumption.values)
+    since = f" (since {assumption.since})" if assumption.since else ""
+    return f"| {values} | {assumption.says}{since} | {_link(system, assumption)} |"
+
+
+def _link(system: System, assumption: Assumption) -> str:
+    """Where the newest version has it."""
+    if not assumption.at or "://" in assumption.at:
+        address = assumption.at or system.source
+        return f"[{address.rstrip('/').rpartition('/')[2]}]({address})"
+    path = assumption.at.split()[-1]
+    newest = system.versions[-1]
+    version = "HEAD" if _numbers(assumption.since) > _numbers(newest) else newest
+    return f"[{path.rpartition('/')[2]}]({system.source}/blob/{version}/{path})"
+
+
+def _numbers(version: str) -> list[int]:
+    return (
+        [int(part) for part in version.removeprefix("v").split(".")]
+        if version.startswith("v")
+        else []
+    )
+
+
+def _anchor(heading: str) -> str:
+    return "".join(c for c in heading.lower() if c.isalnum() or c in " -_").replace(" ", "-")

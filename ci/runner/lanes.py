@@ -1,0 +1,120 @@
+"""The lanes of lanes.toml, and which of them are meant."""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+import sys
+import tomllib
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pydantic.dataclasses import dataclass
+
+from pytest_k8sha.core.registry import systems
+from pytest_k8sha.rules import mutants
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+ROOT = Path(__file__).parents[2]
+CONTRACT = "tests/integration/systems/test_system_contract.py"
+MACHINE, QUICK, REQUIRED, PROOFS = "machine", "quick", "required", "proofs"
+"""Groups of lanes; lanes.toml describes them."""
+_UNRELATED = re.compile(
+    r"(docs/.*|\w+)\.md|benchmarks/.*|ci/(runner|generators)/.*|ci/lanes\.toml|\.ci/run"
+)
+"""The files that cannot change the result of a lane that does not name them."""
+
+
+@dataclass(frozen=True, config={"extra": "forbid"})
+class Lane:
+    """One table of the file, which tells what the fields mean."""
+
+    name: str
+    about: str
+    group: str
+    seconds: float
+    tests: tuple[str, ...] = ()
+    words: tuple[str, ...] = ()
+    command: tuple[str, ...] = (sys.executable, "-m", "pytest")
+    code: tuple[str, ...] = ()
+    places: float = 1
+    port: int = 0
+    skips: bool = True
+    after: str = ""
+    ignore: tuple[str, ...] = ()
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        return (*self.tests, *self.code)
+
+    def selects(self, file: str) -> bool:
+        """Whether pytest collects the tests of this file."""
+        return file.startswith(self.tests) and not file.startswith(self.ignore)
+
+    def is_about(self, file: str) -> bool:
+        """Whether the file is one of the lane's tests, a module that they use, or code that the lane names."""
+        if file.startswith(self.paths):
+            return True
+        if file.endswith("/conftest.py"):
+            folder = file.removesuffix("conftest.py")
+            return any(f"{test}/".startswith(folder) for test in self.tests)
+
+        # Unit tests name the tests of other lanes, but do not run them.
+        cluster_tests = tuple(test for test in self.tests if not test.startswith("tests/unit"))
+        return (
+            bool(cluster_tests) and file in _test_modules() and file in _used_modules(cluster_tests)
+        )
+
+    def depends_on(self, file: str) -> bool:
+        """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
+        benchmarks, this runner and modules of tests that the lane does not use are known not to."""
+        if self.group == QUICK or file.startswith(self.paths):
+            return True
+        if file in _test_modules():
+            return file in _used_modules(self.tests)
+        return not _UNRELATED.fullmatch(file)}
+    used: set[str] = set()
+    while added := {module for module in _test_modules() if Path(module).stem in words} - used:
+        used |= added
+        words.update(*(_words(ROOT / module) for module in added))
+    return used
+
+
+def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
+    tables = tomllib.loads(file.read_text())
+    return {name: Lane(name=name, **table) for name, table in tables.items()}
+
+
+def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
+    """The lanes of these names and groups, the widest and longest first: the others fit in beside them. ``unit`` names
+    every lane ``unit/…``. Raises `LookupError`."""
+    names = {lane: {lane.name, lane.name.partition("/")[0], lane.group} for lane in lanes.values()}
+    groups = {name for lane_names in names.values() for name in lane_names} - lanes.keys()
+    unknown = [word for word in words if word not in {*lanes, *groups}]
+    if unknown:
+        raise LookupError(
+            f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}"
+        )
+    selected = [lane for lane in lanes.values() if names[lane] & set(words)]
+    return sorted(selected, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
+
+
+def narrowed(lane: Lane, keyword: str, left: Sequence[str]) -> Lane:
+    """As `pytest -k` and ``--deselect`` do: ``keyword`` selects in the detection matrix, ``left`` are files and tests
+    that are not run."""
+    words = list(lane.words)
+    if keyword and lane.group == "mutants":
+        words += ["-k", keyword]
+    words += [f"--deselect={test}" for test in left if test.startswith(lane.tests)]
+    return replace(lane, words=tuple(words))
+
+
+def from_environment() -> dict[str, Lane]:
+    """All lanes, as MUTANTS and LEAVE_OUT narrow them."""
+    keyword, left = os.environ.get("MUTANTS", ""), os.environ.get("LEAVE_OUT", "").split()
+    return {name: narrowed(lane, keyword, left) for name, lane in load().items()}

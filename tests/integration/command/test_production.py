@@ -1,0 +1,363 @@
+"""Whole read-only runs on a cluster that they did not make: with several roles, in bad weather, and night by night."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from pytest_k8sha import reports
+from pytest_k8sha.cli.app import app
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.clusters.spec import TenantOrder
+from pytest_k8sha.core.lazy import cached_property
+from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, Run, Verdict, nonce
+from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.reports import missing_rights
+from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.model import ReportModel
+from pytest_k8sha.reports.screen import rows
+from pytest_k8sha.reports.threshold import is_open
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from tests.integration.command.test_guard_audit import READS, is_dry, is_review
+from tests.integration.helpers import s3
+from tests.integration.helpers.commands import Home
+from tests.integration.helpers.local_clusters import make, provider_in
+from tests.mutants.fleets import await_leaders
+from tests.mutants.sick_server import SickServer
+from tests.webhook import webhook
+
+RBAC = "rbac.authorization.k8s.io/v1"
+JUDGED = {Verdict.PASSED, Verdict.FAILED}
+SKIP = "--skip=AVL-API-001,AVL-CRT-001"
+"""They dial the addresses that a cluster advertises, and a local one does not listen there. tests/kind runs them."""
+OF_THE_CONNECTION = ("FLT-API-", "FLT-NET-")
+"""They judge whether and how fast the server answers, and fail rightly in bad weather."""
+LEAK = """
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: leak, namespace: globex}
+rules: [{apiGroups: [""], resources: [secrets], resourceNames: [database], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: leak, namespace: globex}
+roleRef: {kind: Role, name: leak}
+subjects: [{kind: ServiceAccount, name: default, namespace: acme}]
+"""
+
+
+class Production(Home):
+    """Two tenants and a shop. A service account of one tenant may read one Secret of the other."""
+
+    cluster: Cluster
+
+    def kubeconfig(self, *, role: str = "", server: str = "") -> Path:
+        """With ``role`` that of a new service account, to which this ClusterRole is bound."""
+        name, config = (
+            nonce("login"),
+            yaml.safe_load(Path(self.cluster.state.kubeconfig).read_text()),
+        )
+        if role:
+            self.cluster.resource("v1", "ServiceAccount").create(
+                {"metadata": {"name": name}}, "kube-system"
+            )
+            subjects = [{"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}]
+            binding = {"roleRef": {"kind": "ClusterRole", "name": role}, "subjects": subjects}
+            self.cluster.resource(RBAC, "ClusterRoleBinding").create(
+                {"metadata": {"name": name}, **binding}
+            )
+            path = f"/api/v1/namespaces/kube-system/serviceaccounts/{name}/token"
+            answer = self.cluster.client.request(
+                "POST", path, body={"spec": {"expirationSeconds": 90 * 86400}}
+            )
+            config["users"][0]["user"] = {"token": answer["status"]["token"]}
+        config["clusters"][0]["cluster"] |= {"server": server} if server else {}
+        (self.base / name).write_text(yaml.safe_dump(config))
+        return self.base / name
+
+    def login(self, *command: str) -> Path:
+        """A kubeconfig with exactly the role that a command prints."""
+        objects = yaml.safe_load_all(CliRunner().invoke(app, command).stdout)
+        role = next(obj for obj in objects if obj["kind"] == "ClusterRole") | {
+            "metadata": {"name": nonce("role")}
+        }
+        self.cluster.apply([role])
+        return self.kubeconfig(role=role["metadata"]["name"])
+
+    def observe(self, kubeconfig: Path, keys: str = "", *options: str) -> ReportModel:
+        out = self.work / nonce("out")
+        done = self.run(
+            "run",
+            f"--cluster=prod=context,kubeconfig={kubeconfig}{keys}",
+            f"--out={out}",
+            SKIP,
+            *options,
+        )
+        (out / "log").write_text(done.stdout + done.stderr)
+        assert done.code == 1, done.stdout + done.stderr
+        assert rows(done.stdout.splitlines()) <= 45, done.stdout
+        return reports.load([out / "record.jsonl"])
+
+    @cached_property
+    def reference(self) -> ReportModel:
+        """What cluster-admin finds without a mapping, dry runs included."""
+        return self.observe(self.kubeconfig(role="cluster-admin"), ",ceiling=rehearse")
+
+    def losses(self, model: ReportModel) -> list[str]:
+        """The checks that the reference has judged and this run has not. Asserts that the report says so, and that no
+        verdict or finding is wrong."""
+        expected = {
+            result.nodeid: result for result in (*self.reference.results, *self.reference.absent)
+        }
+        results = [
+            r
+            for r in model.results
+            if r.impact == "observe" and not r.check.startswith(OF_THE_CONNECTION)
+        ]
+        changed = [r for r in results if r.verdict is not expected[r.nodeid].verdict]
+        assert not [
+            (r.name, r.verdict, r.reason) for r in changed if r.verdict in JUDGED or not is_open(r)
+        ]
+        ids = {offender.id for offender in offenders(self.reference)}
+        assert not [
+            o
+            for o in offenders(model)
+            if o.id not in ids and not o.check.startswith(OF_THE_CONNECTION)
+        ]
+        assert len(model.results) + len(model.absent) == len(expected)
+        return [result.name for result in changed if expected[result.nodeid].verdict in JUDGED]
+
+    def writes(self, model: ReportModel) -> list[dict[str, Any]]:
+        """What the audit log has of a run besides reads and reviews."""
+        log, mark = self.cluster.provider.logs(self.cluster.state)["audit-0"], nonce("mark")
+        self.cluster.client.get("/version", mark=mark)
+        eventually(lambda: mark in log.read_text(), what="the audit log has everything")
+        events = [
+            json.loads(line)
+            for line in log.read_text().splitlines()
+            if f"(run {model.runs[0].id})" in line
+        ]
+        assert sum("impersonatedUser" in event for event in events) > 100
+        return [event for event in events if event["verb"] not in READS and not is_review(event)]
+
+
+@pytest.fixture(scope="module")
+def prod(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Production]:
+    home = Production(tmp_path_factory.mktemp("production"))
+    made = make(
+        provider_in(home.base), home.base, "prod", ProcessId.own(), node_grace=600, audit="request"
+    )
+    try:
+        cluster = Cluster(
+            made.state,
+            made.provider,
+            run=Run(id="owner", owner="test", expires=0),
+            private=home.base,
+        )
+        home.cluster, models, template = cluster, Models(), bundled("fixtures", "tenants", "good")
+        for order in models.prepare(
+            TenantOrder(name=name, template=template) for name in ("acme", "globex")
+        ):
+            models.create(cluster, order)
+        shop = bundled("fixtures", "workloads", "good.yaml").read_text()
+        cluster.apply(
+            [
+                obj
+                for obj in yaml.safe_load_all(f"{shop}\n---{LEAK}")
+                if "Autoscaler" not in obj["kind"]
+            ]
+        )
+        for name in ("acme", "globex", "shop"):  # namespaces of runs are no tenants
+            cluster.resource("v1", "Namespace").patch(
+                name, {"metadata": {"labels": {LABEL_RUN: None, LABEL_OWNER: None}}}
+            )
+        await_leaders(cluster)
+        budgets = cluster.resource("policy/v1", "PodDisruptionBudget")
+        eventually(
+            lambda: all(b["status"]["currentHealthy"] == 3 for b in budgets.list()), timeout=300
+        )
+        yield home
+    finally:
+        made.provider.delete(made.state)
+
+
+def test_tenants_are_judged_without_a_mapping(prod: Production) -> None:
+    """The leak is found and the report says by which tenants. The server saw no write but dry runs. Nothing is
+    inconclusive, though the cluster has no autoscaler."""
+    model = prod.reference
+    assert any("secrets 'database'" in offender.seen for offender in offenders(model))
+    assert any("has no mapping" in note and "acme, globex, shop" in note for note in model.notes)
+    assert not [(r.name, r.reason) for r in model.results if r.impact == "observe" and is_open(r)]
+    assert {is_dry(event) for event in prod.writes(model)} == {True}
+
+
+def test_the_addresses_that_a_local_cluster_advertises_are_not_dialled(prod: Production) -> None:
+    """Also where it is named as a context; the boundary of the tests would notice. The checks say why they skip it."""
+    cluster = f"--cluster=prod=context,kubeconfig={prod.kubeconfig()}"
+    done = prod.run("run", cluster, "--out=advertised", SKIP.replace("skip", "check"))
+    results = reports.load([prod.work / "advertised" / "record.jsonl"]).results
+    assert [(result.verdict, "placeholder 192.0.2.10:" in result.reason) for result in results] == [
+        ("not evaluated", True)
+    ] * 2
+    assert (done.code, "--cluster NAME=local" in done.stdout) == (5, True), done.stdout
+
+
+def test_the_printed_role_is_enough_and_only_reads(prod: Production) -> None:
+    """`tenants find`, `rbac --tenants` and a run with that role: the verdicts of cluster-admin."""
+    mapping = prod.work / "tenants.yaml"
+    mapping.write_text(
+        prod.run("tenants", "find", f"--cluster=prod=context,kubeconfig={prod.kubeconfig()}").stdout
+    )
+    model = prod.observe(prod.login("rbac", f"--tenants={mapping}"), f",tenants=existing:{mapping}")
+    assert (prod.losses(model), missing_rights.lines(model), prod.writes(model)) == ([], [], [])
+
+
+def test_a_leak_is_found_without_impersonation(prod: Production) -> None:
+    """With the role of `k8sha install`, only the checks that send requests as a tenant are open."""
+    model = prod.observe(prod.login("install"))
+    assert any("secrets 'database'" in offender.seen for offender in offenders(model))
+    assert prod.losses(model) == [
+        "TEN-ACC-005",
+        "TEN-FLW-002",
+        "TEN-VIS-001",
+        "TEN-VIS-002",
+        "TEN-VIS-003",
+    ]
+
+
+def test_the_login_for_a_first_look_finds_the_leak_and_is_no_finding(
+    prod: Production, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its missing permissions take one line, a second call renews it, and its namespace takes the role with it."""
+    name, roles = "k8sha-first-look", prod.cluster.resource(RBAC, "ClusterRole")
+    monkeypatch.setenv("KUBECONFIG", prod.cluster.state.kubeconfig)
+    try:
+        for file in ("first", "second"):
+            done = CliRunner().invoke(app, ["rbac", f"--write-kubeconfig={prod.work / file}"])
+            assert done.exit_code == 0, done.output
+        model = prod.observe(prod.work / "second")
+    finally:
+        prod.cluster.resource("v1", "Namespace").delete(name, missing_ok=True)
+        eventually(lambda: roles.find(name) is None, what="the role is deleted", timeout=120)
+    assert any("secrets 'database'" in offender.seen for offender in offenders(model))
+    assert not [
+        o for o in offenders(model) if name in o.subject + o.seen or o.check == "FLT-CRD-001"
+    ]
+    assert len(missing_rights.lines(model)[1:]) == 1
+    assert not [
+        (r.name, r.reason)
+        for r in model.results
+        if is_open(r) and not missing_rights.missing_right(r)
+    ]
+
+
+def test_the_role_view_judges_what_it_can_see(prod: Production) -> None:
+    """Workloads are judged without nodes, and the right is named once."""
+    model = prod.observe(prod.kubeconfig(role="view"))
+    assert "AVL-PDB-001" not in prod.losses(model)
+    assert model.totals.judged >= 15
+    assert sum("may not list nodes" in line for line in missing_rights.lines(model)) == 1
+
+
+@pytest.fixture
+def sick(prod: Production, tmp_path: Path) -> Iterator[SickServer]:
+    pki = Path(prod.cluster.state.place) / "pki"
+    with closing(
+        SickServer(prod.cluster.client.server, pki, tmp_path, seed=22, hang_seconds=60)
+    ) as server:
+        yield server
+
+
+def test_bad_weather_turns_no_verdict(prod: Production, sick: SickServer) -> None:
+    """An aggregated API is broken and one request in twelve fails. Few checks lose their verdict."""
+    api = {
+        "group": "metrics.k8s.io",
+        "version": "v1beta1",
+        "groupPriorityMinimum": 100,
+        "versionPriority": 100,
+    }
+    api["service"] = {"namespace": "kube-system", "name": "absent"}
+    services = prod.cluster.resource("apiregistration.k8s.io/v1", "APIService")
+    services.create({"metadata": {"name": "v1beta1.metrics.k8s.io"}, "spec": api})
+    sick.share, sick.kinds = 0.08, {"500": 8, "reset": 8, "truncated": 8, "429": 3, "slow": 3}
+    try:
+        model = prod.observe(prod.kubeconfig(server=sick.url))
+    finally:
+        services.delete("v1beta1.metrics.k8s.io")
+    assert len(prod.losses(model)) <= 10  # probes are not repeated, and several checks share one
+    assert sick.faults.keys() == sick.kinds.keys()
+    assert (
+        sum(m.value for r in model.results for m in r.measures if m.name == "requests repeated")
+        > 20
+    )
+
+
+@pytest.mark.parametrize("fault", ["hang", "401"])
+def test_a_server_that_stops_answering_ends_the_run_soon(
+    prod: Production, sick: SickServer, fault: str
+) -> None:
+    """Amid thousands of reviews the server hangs for good, or refuses the login as it does an expired certificate."""
+    sick.share, sick.kinds, sick.after = 1.0, {fault: 1}, 200
+    options = ["--", "-p", "tests.integration.helpers.short_timeouts"] if fault == "hang" else []
+    assert prod.losses(prod.observe(prod.kubeconfig(server=sick.url), "", *options))
+    assert sick.faults["hang"] < 40
+
+
+def test_a_server_that_restarts_turns_no_verdict(prod: Production) -> None:
+    """The only API server is killed amid the reviews, and started again at once."""
+    log, faults = prod.cluster.provider.logs(prod.cluster.state)["audit-0"], prod.cluster.faults
+    assert prod.reference.results  # taken before the restart
+    before, instance = log.read_text().count("(run r"), faults.instance("kube-apiserver")
+    with ThreadPoolExecutor(1) as pool:
+        run = pool.submit(prod.observe, prod.kubeconfig())
+        eventually(
+            lambda: log.read_text().count("(run r") > before + 200,
+            timeout=120,
+            interval=0.2,
+            growth=1.0,
+        )
+        faults.kill("kube-apiserver")
+        assert not run.done()
+        faults.heal()
+        prod.losses(run.result())
+    assert faults.instance("kube-apiserver") != instance
+    await_leaders(prod.cluster)
+
+
+def test_a_second_night_reports_only_what_is_new(prod: Production) -> None:
+    """A fleet file, records in a bucket. Overnight a budget is deleted, so this test is the last one."""
+    (prod.work / "fleet.yaml").write_text(
+        f"clusters: {{prod: {{provider: context, kubeconfig: {prod.kubeconfig()}}}}}"
+    )
+    with s3.service() as endpoint, webhook() as hook:
+        env = {name.upper(): value for name, value in s3.KEYS.items()}
+        env |= {
+            "AWS_ENDPOINT_URL": endpoint,
+            "AWS_DEFAULT_REGION": s3.REGION,
+            "K8SHA_NOTIFY": hook.url,
+        }
+        command = [
+            "nightly",
+            "availability",
+            "--fleet=fleet.yaml",
+            "--records=s3://bare/k8sha",
+            "--keep=1",
+            SKIP,
+        ]
+        first = prod.run(*command, **env)
+        prod.cluster.resource("policy/v1", "PodDisruptionBudget").delete("mailer", "shop")
+        second = prod.run(*command, **env)
+    assert (first.code, second.code, len(hook.bodies)) == (1, 1, 2), first.stderr + second.stderr
+    new = [(finding["check"], finding["subject"]) for finding in hook.bodies[1]["data"]["findings"]]
+    assert new == [("AVL-PDB-001", "Deployment shop/mailer")]
+    assert "Earlier problems: 0 resolved" in hook.bodies[1]["text"]

@@ -1,0 +1,51 @@
+"""A local cluster that the tests set up as an administrator and then check as an existing cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from pytest_k8sha.clusters.cluster import Cluster
+from pytest_k8sha.core import yaml_io
+from pytest_k8sha.reports import load
+from pytest_k8sha.reports.model import Result
+from tests.integration.helpers.commands import Home
+from tests.third_party import data
+
+
+@dataclass
+class Lab:
+    cluster: Cluster
+    kubeconfig: Path
+    home: Home
+
+    def apply(self, text: str) -> list[dict[str, Any]]:
+        """Applies the documents of a YAML text, and returns the objects."""
+        return self.cluster.apply([obj for obj in yaml.load_all(text, yaml_io.FastLoader) if obj])
+
+    def install_crds(self, system: str, *kinds: str) -> None:
+        """Installs the real CRDs of a system, such as ``keda``: those of ``kinds``, or all."""
+        crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), yaml_io.FastLoader)
+        selected = [
+            crd for crd in crds if crd and (not kinds or crd["spec"]["names"]["kind"] in kinds)
+        ]
+        self.cluster.await_kinds(self.cluster.apply(selected))
+
+    def run(self, *arguments: str, options: str = "") -> dict[str, Result]:
+        """The results of a read-only `k8sha run`, by check id. ``options`` follow the context: ``,tenants=…``."""
+        record = self.home.work / "out" / "record.jsonl"
+        record.unlink(missing_ok=True)
+        command = [
+            "run",
+            "--cluster",
+            f"x=context:lab{options}",
+            "--out",
+            record.parent,
+            *arguments,
+        ]
+        done = self.home.run(*command, KUBECONFIG=str(self.kubeconfig))
+        assert record.exists(), done.stdout + done.stderr
+        return {result.name: result for result in load([record]).results}
