@@ -77,7 +77,71 @@ class Lane:
             return True
         if file in _test_modules():
             return file in _used_modules(self.tests)
-        return not _UNRELATED.fullmatch(file)}
+        return not _UNRELATED.fullmatch(file)
+
+    @property
+    def needs_kind(self) -> bool:
+        return self.after == "engine"
+
+    @property
+    def checks(self) -> set[str]:
+        """Those that its tests prove: the ones that the mutants fail. The contract test runs the mutants of the good
+        set-up of every system that has one, so a new system needs no entry in lanes.toml."""
+        proved = [
+            *mutants.load(ROOT / path for path in self.code if "fixtures/mutants/" in path).values()
+        ]
+        for system in systems() if CONTRACT in self.tests else ():
+            if (system.fixtures / "crd.yaml").exists() or (system.fixtures / "good.yaml").exists():
+                proved += [
+                    mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"
+                ]
+        return {check for mutant in proved for check in mutant.checks}
+
+    def argv(self, log: Path) -> list[str]:
+        """The command. What `ci.runner.watch` sees of the tests goes to ``log``."""
+        if not self.tests:
+            return [*self.command]
+        watched = ["-p", "ci.runner.watch", f"--watch-log={log}"]
+        ignored = [f"--ignore={path}" for path in self.ignore]
+        return [*self.command, "-q", "-ra", *watched, *ignored, *self.tests, *self.words]
+
+
+@cache
+def _test_modules() -> set[str]:
+    """The paths of the modules of tests. Data, plug-ins and conftest.py are left out."""
+    paths = [path for path in ROOT.glob("tests/integration/**/*.py") if path.parent.name != "data"]
+    for folder in ("unit", "plugin", "mutants", "kind"):
+        paths += ROOT.glob(f"tests/{folder}/*.py")
+
+    return {str(path.relative_to(ROOT)) for path in paths if path.name != "conftest.py"}
+
+
+@cache
+def _words(path: Path) -> set[str]:
+    """The words of a module's code and of its strings, which may be programs; not those of comments and docstrings."""
+    tree = ast.parse(path.read_text())
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            node.value.value = ""
+    return set(re.findall(r"\w+", ast.unparse(tree).replace("\\n", " ")))
+
+
+@cache
+def _used_modules(tests: tuple[str, ...]) -> set[str]:
+    """The modules whose name occurs in these tests, in the files around them, or in another such module."""
+    files = [
+        file
+        for test in tests
+        for file in (ROOT / test, *(ROOT / test).rglob("*.py"))
+        if file.is_file()
+    ]
+    files += [
+        conftest
+        for file in files
+        for folder in file.parents[:2]
+        for conftest in folder.glob("conftest.py")
+    ]
+    words = {word for file in (*files, *ROOT.glob("tests/*.py")) for word in _words(file)}
     used: set[str] = set()
     while added := {module for module in _test_modules() if Path(module).stem in words} - used:
         used |= added
