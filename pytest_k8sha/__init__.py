@@ -6,9 +6,7 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
-import ast
 from importlib import import_module
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import _compat
@@ -40,31 +38,41 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
 
 
-def _exports(file: str) -> dict[str, tuple[str, str]]:
-    """Returns the module and name of each export, from a file's block for type checkers."""
-    statements = ast.parse(Path(file).read_text(encoding="utf-8")).body
-    block = next(statement.body for statement in statements if isinstance(statement, ast.If))
-    imported = {}
-    exports = {}
-    for statement in block:
-        if isinstance(statement, ast.ImportFrom):
-            for alias in statement.names:
-                imported[alias.name] = str(statement.module), alias.name
-                if alias.asname:
-                    exports[alias.asname] = imported[alias.name]
-        elif isinstance(statement, ast.Assign):
-            exports[ast.unparse(statement.targets[0])] = imported[ast.unparse(statement.value)]
-    return exports
+_EXPORTS = {
+    "Cluster": "clusters.cluster:Cluster",
+    "Fleet": "clusters.fleet:Fleet",
+    "Inconclusive": "core.errors:Inconclusive",
+    "K8shaError": "core.errors:K8shaError",
+    "NotEvaluated": "core.errors:NotEvaluated",
+    "Finding": "core.finding:Finding",
+    "Impact": "core.model:Impact",
+    "ObjectRef": "core.model:ObjectRef",
+    "Severity": "core.model:Severity",
+    "Verdict": "core.model:Verdict",
+    "nonce": "core.model:nonce",
+    "apiread": "faults.probes.api:apiread",
+    "apiwrite": "faults.probes.api:apiwrite",
+    "availability": "faults.probes.availability:availability",
+    "inside": "faults.probes.pod_target:inside",
+    "Target": "faults.probes.target:Target",
+    "Cause": "rules.catalogue:Cause",
+    "check": "rules.catalogue:check",
+    "expect_denied": "rules.denial:expect_denied",
+    "Judge": "rules.judge:Judge",
+    "Persona": "rules.tenancy.tenant:Persona",
+    "Tenant": "rules.tenancy.tenant:Tenant",
+}
+"""Where each name of the block for type checkers is defined. A test keeps the two equal."""
 
-
-_EXPORTS = _exports(__file__)
 __all__ = sorted(_EXPORTS)
 
 
 def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(_EXPORTS[name][0]), name)
+
+    module, _, attribute = _EXPORTS[name].partition(":")
+    return getattr(import_module(f"pytest_k8sha.{module}"), attribute)
 
 
 def __dir__() -> list[str]:

@@ -10,12 +10,11 @@ from dataclasses import dataclass
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import _exports
 from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
-# `X as X` exports a name, both to type checkers and, through `_exports`, at run time.
+# `X as X` exports a name to type checkers. At run time, `_EXPORTS` does.
 if TYPE_CHECKING:
     from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
@@ -157,6 +156,126 @@ if TYPE_CHECKING:
     begin_fault = begin
     end_fault = end
 
+_EXPORTS = {
+    "Cluster": "clusters.cluster:Cluster",
+    "DeploymentTool": "clusters.kube.changes:DeploymentTool",
+    "PackageFormat": "clusters.kube.changes:PackageFormat",
+    "Kind": "clusters.kube.discovery:Kind",
+    "annotations_of": "clusters.kube.objects:annotations_of",
+    "condition": "clusters.kube.objects:condition",
+    "is_being_deleted": "clusters.kube.objects:is_being_deleted",
+    "is_ready": "clusters.kube.objects:is_ready",
+    "labels_of": "clusters.kube.objects:labels_of",
+    "name_of": "clusters.kube.objects:name_of",
+    "owner_of": "clusters.kube.objects:owner_of",
+    "value_at": "clusters.kube.objects:value_at",
+    "Object": "clusters.kube.resources:Object",
+    "selects": "clusters.kube.selectors:selects",
+    "Provider": "clusters.providers.base:Provider",
+    "TenantOrder": "clusters.spec:TenantOrder",
+    "UndoHandler": "clusters.undo:UndoHandler",
+    "begin_fault": "clusters.undo:begin",
+    "end_fault": "clusters.undo:end",
+    "DriftRule": "core.add_ons:DriftRule",
+    "ExemptingAnnotation": "core.add_ons:ExemptingAnnotation",
+    "GracefulShutdown": "core.add_ons:GracefulShutdown",
+    "IgnoredMetadata": "core.add_ons:IgnoredMetadata",
+    "ManagedService": "core.add_ons:ManagedService",
+    "PublicBindings": "core.add_ons:PublicBindings",
+    "ReadinessRule": "core.add_ons:ReadinessRule",
+    "SidecarInjector": "core.add_ons:SidecarInjector",
+    "SingletonProgram": "core.add_ons:SingletonProgram",
+    "VirtualAddressSystem": "core.add_ons:VirtualAddressSystem",
+    "ApiError": "core.errors:ApiError",
+    "EnvironmentFailure": "core.errors:EnvironmentFailure",
+    "FileProblems": "core.errors:FileProblems",
+    "Inconclusive": "core.errors:Inconclusive",
+    "K8shaError": "core.errors:K8shaError",
+    "NotEvaluated": "core.errors:NotEvaluated",
+    "RequestError": "core.errors:RequestError",
+    "UsageError": "core.errors:UsageError",
+    "WaitTimeout": "core.errors:WaitTimeout",
+    "Finding": "core.finding:Finding",
+    "Fix": "core.fix:Fix",
+    "Impact": "core.model:Impact",
+    "ObjectRef": "core.model:ObjectRef",
+    "nonce": "core.model:nonce",
+    "redact_text": "core.safety.free_text:redact_text",
+    "eventually": "core.wait:eventually",
+    "DumpRestore": "disaster_recovery.backup.databases.dump_restore:DumpRestore",
+    "Endpoint": "disaster_recovery.databases.engine:Endpoint",
+    "Engine": "disaster_recovery.databases.engine:Engine",
+    "Replication": "disaster_recovery.databases.engine:Replication",
+    "Server": "disaster_recovery.databases.engine:Server",
+    "Session": "disaster_recovery.databases.engine:Session",
+    "Status": "disaster_recovery.databases.engine:Status",
+    "Connection": "disaster_recovery.databases.operators:Connection",
+    "Database": "disaster_recovery.databases.operators:Database",
+    "DatabaseOperator": "disaster_recovery.databases.operators:DatabaseOperator",
+    "MechanismKind": "disaster_recovery.failover.plan:MechanismKind",
+    "AlertSource": "disaster_recovery.failover.scenarios.alert_watch:AlertSource",
+    "AlertWatcher": "disaster_recovery.failover.scenarios.alert_watch:AlertWatcher",
+    "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
+    "HubEngine": "disaster_recovery.multicluster.hub:HubEngine",
+    "WorkflowEngine": "drills.workflow_engines:WorkflowEngine",
+    "WorkflowStatus": "drills.workflow_engines:WorkflowStatus",
+    "ChaosEngine": "faults.chaos.engine:ChaosEngine",
+    "ContainerKiller": "faults.chaos.engine:ContainerKiller",
+    "ManifestEngine": "faults.chaos.engine:ManifestEngine",
+    "PartitionBackend": "faults.chaos.engine:PartitionBackend",
+    "node_fault": "faults.chaos.faults:node_fault",
+    "pod_fault": "faults.chaos.faults:pod_fault",
+    "ManifestFormat": "faults.chaos.spec:ManifestFormat",
+    "ClusterFailover": "faults.meshes.mesh:ClusterFailover",
+    "Enrollment": "faults.meshes.mesh:Enrollment",
+    "MeshService": "faults.meshes.mesh:MeshService",
+    "ServiceMesh": "faults.meshes.mesh:ServiceMesh",
+    "Measurement": "faults.probes.measurement:Measurement",
+    "MetricSource": "faults.probes.metric_sources:MetricSource",
+    "MetricsClient": "faults.probes.metric_sources:MetricsClient",
+    "SqlRefused": "faults.probes.stores:SqlRefused",
+    "Outcome": "faults.probes.writes:Outcome",
+    "Record": "faults.probes.writes:Record",
+    "AddressRange": "rules.address_ranges:AddressRange",
+    "Membership": "rules.address_ranges:Membership",
+    "RangeSource": "rules.address_ranges:RangeSource",
+    "Cause": "rules.catalogue:Cause",
+    "check": "rules.catalogue:check",
+    "Judge": "rules.judge:Judge",
+    "ManifestLinter": "rules.lint.chaos_linters:ManifestLinter",
+    "ConfigFormat": "rules.lint.config_files:ConfigFormat",
+    "Container": "rules.lint.containers.pods:Container",
+    "Scope": "rules.lint.containers.pods:Scope",
+    "PassiveResources": "rules.lint.custom_resources:PassiveResources",
+    "ALL_IMAGES": "rules.lint.declarations:ALL_IMAGES",
+    "formats_in": "rules.lint.declarations:formats_in",
+    "lint_rule": "rules.lint.declarations:lint_rule",
+    "FieldPath": "rules.lint.engine.finding:FieldPath",
+    "Rule": "rules.lint.engine.finding:Rule",
+    "ReleaseKind": "rules.lint.skipped:ReleaseKind",
+    "LintSupport": "rules.lint.support:LintSupport",
+    "Image": "rules.lint.system_rules:Image",
+    "LintRules": "rules.lint.system_rules:LintRules",
+    "TextFormat": "rules.lint.text_files:TextFormat",
+    "GuestModel": "rules.tenancy.guests.model:GuestModel",
+    "NamespaceManager": "rules.tenancy.namespace_owners:NamespaceManager",
+    "NetworkAddon": "rules.tenancy.network.addons:NetworkAddon",
+    "PolicyEffect": "rules.tenancy.network.addons:PolicyEffect",
+    "AdmissionEngine": "rules.tenancy.policy_engines:AdmissionEngine",
+    "TenancyModel": "rules.tenancy.tenant:TenancyModel",
+    "Tenant": "rules.tenancy.tenant:Tenant",
+    "WorkloadKind": "rules.workloads.custom_kinds:WorkloadKind",
+    "IngressController": "rules.workloads.ingresses:IngressController",
+    "FlowRelay": "rules.workloads.network_components:FlowRelay",
+    "NetworkComponent": "rules.workloads.network_components:NetworkComponent",
+    "NodeAutoscaler": "rules.workloads.node_autoscalers:NodeAutoscaler",
+    "WorkloadOperator": "rules.workloads.operators:WorkloadOperator",
+    "Problem": "rules.workloads.resource_checks:Problem",
+    "resource_check": "rules.workloads.resource_checks:resource_check",
+    "RouteAPI": "rules.workloads.route_apis:RouteAPI",
+}
+"""Where each name of the block for type checkers is defined. A test keeps the two equal."""
+
 
 @dataclass(kw_only=True, eq=False)
 class AddOn:
@@ -251,8 +370,6 @@ class StorageSystem:
 
 
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name
-    _EXPORTS = _exports(__file__)
-
     _DEFINED = (
         AddOn,
         DatabaseSystem,
@@ -269,8 +386,9 @@ if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspe
     def __getattr__(name: str) -> object:
         if name not in _EXPORTS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        module, attribute = _EXPORTS[name]
-        return getattr(import_module(module), attribute)
+
+        module, _, attribute = _EXPORTS[name].partition(":")
+        return getattr(import_module(f"pytest_k8sha.{module}"), attribute)
 
     def __dir__() -> list[str]:
         return __all__

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+import ast
+import inspect
+
+import pytest
+
 import pytest_k8sha
+from pytest_k8sha import extension
 
 PUBLIC = [
     "Cause",
@@ -41,3 +47,29 @@ def test_every_public_name_resolves() -> None:
     for name in PUBLIC:
         assert getattr(pytest_k8sha, name).__doc__, name
     assert set(PUBLIC) < set(dir(pytest_k8sha))
+
+
+def _exported_to_type_checkers(module):
+    """Returns ``MODULE:NAME`` for each name that the module's ``if TYPE_CHECKING`` block exports."""
+    statements = ast.parse(inspect.getsource(module)).body
+    block = next(statement for statement in statements if isinstance(statement, ast.If))
+
+    imported = {}
+    exported = {}
+    for statement in block.body:
+        if isinstance(statement, ast.Assign):  # another name: begin_fault = begin
+            exported[statement.targets[0].id] = imported[statement.value.id]
+            continue
+
+        source = statement.module.removeprefix("pytest_k8sha.")
+        for alias in statement.names:
+            imported[alias.name] = f"{source}:{alias.name}"
+            if alias.asname:
+                exported[alias.asname] = imported[alias.name]
+    return exported
+
+
+@pytest.mark.parametrize("module", [pytest_k8sha, extension])
+def test_programs_get_the_names_that_type_checkers_see(module) -> None:
+    """If you add or move an export, change both the block for type checkers and the table `_EXPORTS`."""
+    assert _exported_to_type_checkers(module) == module._EXPORTS
