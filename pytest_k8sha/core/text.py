@@ -25,9 +25,9 @@ def one_line(text: object) -> str:
     return printable(" ".join(_CONTROL.sub(" ", str(text)).split()))
 
 
-def listed(names: Sequence[str], limit: int = LISTED) -> str:
+def listed(names: Sequence[object], limit: int = LISTED) -> str:
     """Joins the first ``limit`` names and counts the others: ``a, b, c and 2 more``."""
-    shown = ", ".join(names[:limit])
+    shown = ", ".join(str(name) for name in names[:limit])
     if len(names) > limit:
         return f"{shown} and {len(names) - limit} more"
     return shown

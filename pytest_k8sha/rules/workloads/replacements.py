@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.confinement import POD, confinement
@@ -19,7 +20,6 @@ from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
-from pytest_k8sha.rules.workloads.results import listed
 from pytest_k8sha.rules.workloads.scheduling import Obstacle, Scheduling
 from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
 from pytest_k8sha.rules.workloads.taints import tolerates

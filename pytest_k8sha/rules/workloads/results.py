@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 
 from pytest_k8sha.core.errors import NotEvaluated
 
@@ -11,13 +11,6 @@ def code_of(kind: str, values: Iterable[str]) -> str:
     """A cause code with its values, such as ``missing-probe:livenessProbe,readinessProbe``; empty without values."""
     listed = ",".join(sorted(set(values)))
     return f"{kind}:{listed}" if listed else ""
-
-
-def listed(items: Sequence[object], limit: int) -> str:
-    """Returns a text such as ``a, b and 3 more``, with at most ``limit`` items."""
-    return ", ".join(map(str, items[:limit])) + (
-        f" and {len(items) - limit} more" if items[limit:] else ""
-    )
 
 
 def require(objects: Collection[object], kind: str) -> None:

@@ -12,6 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, TransportError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.databases import (
     comparison,
@@ -30,7 +31,6 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads.results import listed
 from pytest_k8sha.suites.availability.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.suites.restore.backup_cronjobs import cronjob_of
 from pytest_k8sha.suites.restore.controls import RESTORE

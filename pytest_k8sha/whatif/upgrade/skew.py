@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.workloads.results import listed
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.whatif.upgrade.plan import Upgrade, kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
