@@ -11,16 +11,21 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 ROOT = Path(__file__).parents[2]
-CAN_FAIL = re.compile(r"\.(?:bad|that|failed)\(|\b(?:expect_denied|refused)\(")
+CAN_FAIL = re.compile(r"\.(?:that|failed)\(|\b(?:expect_denied|refused)\(")
 CODE = re.compile(r"[a-z0-9]+(?:-[a-z0-9]+)*(?::.+)?")
+JUDGE = re.compile(r"^(?:Finding|scoped|owner)$|judge")
 
 
 def can_fail(call: ast.Call) -> bool:
     """Whether a call may report a failed finding."""
-    if isinstance(call.func, ast.Attribute):
-        return call.func.attr in {"bad", "that"} or ast.unparse(call.func) == "Finding.failed"
-    name = getattr(call.func, "id", "")
-    return name == "expect_denied" or (name == "refused" and len(call.args) > 3)
+    if not isinstance(call.func, ast.Attribute):
+        name = getattr(call.func, "id", "")
+        return name == "expect_denied" or (name == "refused" and len(call.args) > 3)
+
+    # Lint rules and the like also have `failed`, but cannot be called without a code.
+    if call.func.attr == "failed":
+        return bool(JUDGE.search(ast.unparse(call.func.value)))
+    return call.func.attr == "that"
 
 
 def problems(source: str) -> Iterator[str]:

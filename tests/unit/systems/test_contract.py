@@ -37,9 +37,7 @@ def extension_points() -> list[ExtensionPoint[object]]:
     return [
         getattr(import_module(name), constant)
         for name, path in NAMES.items()
-        for constant in re.findall(
-            r"^(\w+): ExtensionPoint\[.*\] = ", path.read_text(), re.MULTILINE
-        )
+        for constant in re.findall(r"^(\w+): ExtensionPoint\[", path.read_text(), re.MULTILINE)
         if "._compat" not in name
     ]
 
