@@ -1,4 +1,7 @@
-"""Parses cron expressions: five fields, six with seconds first, or a descriptor such as ``@every 10m``."""
+"""Parses cron expressions: five fields, six with seconds first, or a descriptor such as ``@every 10m``.
+
+The dialect is that of robfig/cron, the Go library with which Kubernetes reads the schedule of a CronJob.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,7 @@ import re
 from dataclasses import dataclass
 from datetime import date, timedelta
 from functools import cache
-from itertools import pairwise
+from itertools import pairwise, product
 
 from pytest_k8sha.clusters.kube.units import SECOND, duration
 
@@ -21,6 +24,9 @@ DESCRIPTORS = {
 }
 """The predefined schedules, each with its minimum interval in seconds."""
 
+_LONGEST_INTERVALS = {"@monthly": 31 * 86400, "@yearly": 366 * 86400, "@annually": 366 * 86400}
+"""The predefined schedules whose interval varies, each with its maximum."""
+
 _MONTH_NAMES = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _MONTHS = {name: n for n, name in enumerate(_MONTH_NAMES, 1)}
 _DAYS = {name: n for n, name in enumerate(["sun", "mon", "tue", "wed", "thu", "fri", "sat"])}
@@ -32,7 +38,7 @@ _FIELDS: tuple[tuple[str, int, int, dict[str, int]], ...] = (
     ("month", 1, 12, _MONTHS),
     ("day of the week", 0, 6, _DAYS),
 )
-_LONGEST = {2: 29, 4: 30, 6: 30, 9: 30, 11: 30}
+_SHORT_MONTHS = {2: 29, 4: 30, 6: 30, 9: 30, 11: 30}
 _ZONE = re.compile(r"(?:CRON_)?TZ=\S+\s+")
 
 
@@ -50,54 +56,109 @@ class Cron:
 
 def parse(text: str, fields: int | None = None) -> Cron:
     """Parses a cron expression, which must have this number of ``fields``, if given. Raises `CronError`."""
-    body = _ZONE.sub("", text.strip(), count=1)
+    body = _without_zone(text)
     if body.startswith("@"):
         return _descriptor(body)
 
-    parts = body.split()
-    if fields and len(parts) != fields:
-        raise CronError(f"it has {len(parts)} fields instead of {fields}")
-    if len(parts) not in {5, 6}:
-        raise CronError(f"it has {len(parts)} fields; five are needed, or six with seconds first")
-
-    parts = ["0", *parts] if len(parts) == 5 else parts
-    sets = [_field(part, *spec) for part, spec in zip(parts, _FIELDS, strict=True)]
-    # The days of the month and of the week are alternatives as soon as both are limited.
-    weekly = parts[5] not in {"*", "?"}
-    never = not weekly and all(min(sets[3]) > _LONGEST.get(month, 31) for month in sets[4])
-    return Cron(_least_gap(sets[0], sets[1], sets[2]), never)
+    schedule = _Schedule.parse(body, fields)
+    return Cron(_least_gap(schedule.seconds, schedule.minutes, schedule.hours), schedule.never)
 
 
 @cache
 def longest_interval(text: str) -> int | None:
     """The longest time between two runs of a schedule, in seconds; None if it never runs. Raises `CronError`."""
-    schedule = parse(text)
-    body = _ZONE.sub("", text.strip(), count=1)
-    if schedule.never:
+    cron = parse(text)
+    if cron.never:
         return None
-    if body.startswith("@"):
-        longer = {"@monthly": 31 * 86400, "@yearly": 366 * 86400, "@annually": 366 * 86400}
-        return longer.get(body, schedule.interval // SECOND)
 
-    parts = ["0", *body.split()][-6:]
-    seconds, minutes, hours, days, months, weekdays = (
-        _field(p, *spec) for p, spec in zip(parts, _FIELDS, strict=True)
-    )
-    combine = all if {parts[3], parts[5]} & {"*", "?"} else any
-    calendar = (date(2024, 1, 1) + timedelta(offset) for offset in range(5 * 366))
-    dates = [
-        d
-        for d in calendar
-        if d.month in months and combine((d.day in days, d.isoweekday() % 7 in weekdays))
-    ]
-    times = sorted(
-        3600 * hour + 60 * minute + second
-        for hour in hours
-        for minute in minutes
-        for second in seconds
-    )
-    overnight = max((b - a).days for a, b in pairwise(dates)) * 86400 - (times[-1] - times[0])
-    return max([overnight, *(b - a for a, b in pairwise(times))])
+    body = _without_zone(text)
+    if body.startswith("@"):
+        return _LONGEST_INTERVALS.get(body, cron.interval // SECOND)
+
+    schedule = _Schedule.parse(body)
+    times = schedule.times_of_day()
+    gaps = [later - earlier for earlier, later in pairwise(times)]
+
+    # The last run of a day is followed by the first run of the next matching day.
+    days = max((later - earlier).days for earlier, later in pairwise(schedule.dates()))
+    gaps.append(days * 86400 - (times[-1] - times[0]))
+    return max(gaps)
+
+
+@dataclass(frozen=True, slots=True)
+class _Schedule:
+    """The values that each field of an expression matches."""
+
+    seconds: set[int]
+    minutes: set[int]
+    hours: set[int]
+    days: set[int]
+    months: set[int]
+    weekdays: set[int]
+    limits_days: bool
+    limits_weekdays: bool
+
+    @staticmethod
+    def parse(body: str, fields: int | None = None) -> _Schedule:
+        parts = body.split()
+        if fields and len(parts) != fields:
+            raise CronError(f"it has {len(parts)} fields instead of {fields}")
+        if len(parts) not in {5, 6}:
+            raise CronError(
+                f"it has {len(parts)} fields; five are needed, or six with seconds first"
+            )
+        if len(parts) == 5:
+            parts.insert(0, "0")
+
+        values = [_field(part, *spec) for part, spec in zip(parts, _FIELDS, strict=True)]
+        seconds, minutes, hours, days, months, weekdays = values
+        return _Schedule(
+            seconds,
+            minutes,
+            hours,
+            days,
+            months,
+            weekdays,
+            limits_days=not _has_wildcard(parts[3]),
+            limits_weekdays=not _has_wildcard(parts[5]),
+        )
+
+    @property
+    def never(self) -> bool:
+        """Whether no date matches, as with the 30th of February."""
+        if self.limits_weekdays:
+            return False
+        return all(min(self.days) > _SHORT_MONTHS.get(month, 31) for month in self.months)
+
+    def times_of_day(self) -> list[int]:
+        """Returns the times of the runs, in seconds after midnight."""
+        times = product(self.hours, self.minutes, self.seconds)
+        return sorted(3600 * hour + 60 * minute + second for hour, minute, second in times)
+
+    def dates(self) -> list[date]:
+        """Returns the matching dates of 29 years. Weekdays and leap years repeat after 28."""
+        calendar = (date(2024, 1, 1) + timedelta(offset) for offset in range(29 * 366))
+        return [day for day in calendar if self._runs_on(day)]
+
+    def _runs_on(self, day: date) -> bool:
+        if day.month not in self.months:
+            return False
+
+        matches_day = day.day in self.days
+        matches_weekday = day.isoweekday() % 7 in self.weekdays
+        # If both fields are limited, cron runs when either of them matches.
+        if self.limits_days and self.limits_weekdays:
+            return matches_day or matches_weekday
+        return matches_day and matches_weekday
+
+
+def _has_wildcard(field: str) -> bool:
+    """Whether a field counts as unlimited. A step of 1 keeps it so, and a larger step does not."""
+    return any(part.removesuffix("/1") in {"*", "?"} for part in field.split(","))
+
+
+def _without_zone(text: str) -> str:
+    return _ZONE.sub("", text.strip(), count=1)
 
 
 def _descriptor(body: str) -> Cron:

@@ -37,28 +37,52 @@ def merge(target: Any, patch: Any) -> Any:
 
 def apply_step(target: Any, step: Step) -> None:
     """Applies one operation of a JSON patch in place. Raises ValueError for a path that does not exist."""
-    *parents, last = [
-        part.replace("~1", "/").replace("~0", "~") for part in step.path[1:].split("/")
-    ]
+    *parents, last = [_unescape(part) for part in step.path[1:].split("/")]
     parent = target
     try:
         for part in parents:
             parent = parent[int(part)] if isinstance(parent, list) else parent[part]
 
         if isinstance(parent, list):
-            if step.op == "add":
-                parent.insert(len(parent) if last == "-" else int(last), copy.deepcopy(step.value))
-            elif step.op == "replace":
-                parent[int(last)] = copy.deepcopy(step.value)
-            else:
-                del parent[int(last)]
-        elif step.op == "remove":
-            del parent[last]
-        elif step.op == "replace" and last not in parent:
-            raise KeyError(last)
+            _apply_to_list(parent, last, step)
         else:
-            parent[last] = copy.deepcopy(step.value)
+            _apply_to_object(parent, last, step)
     except (KeyError, IndexError, TypeError, ValueError) as error:
         raise ValueError(
             f"the path in a patch step of the mutant does not exist: {step.op} {step.path}"
         ) from error
+
+
+def _unescape(part: str) -> str:
+    return part.replace("~1", "/").replace("~0", "~")
+
+
+def _apply_to_list(items: list[Any], index: str, step: Step) -> None:
+    if step.op == "remove":
+        del items[int(index)]
+    elif step.op == "replace":
+        items[int(index)] = copy.deepcopy(step.value)
+    else:
+        items.insert(_position(items, index), copy.deepcopy(step.value))
+
+
+def _position(items: list[Any], index: str) -> int:
+    """Returns where ``add`` inserts. Kubernetes also accepts a negative index, and -1 appends."""
+    if index == "-":
+        return len(items)
+
+    position = int(index)
+    if position < 0:
+        position += len(items) + 1
+    if not 0 <= position <= len(items):
+        raise IndexError(index)
+    return position
+
+
+def _apply_to_object(obj: dict[str, Any], key: str, step: Step) -> None:
+    if step.op == "remove":
+        del obj[key]
+    elif step.op == "replace" and key not in obj:
+        raise KeyError(key)
+    else:
+        obj[key] = copy.deepcopy(step.value)
