@@ -54,7 +54,9 @@ def with_trials(pages: dict[Path, str]) -> None:
         ]
         for name, trial in DEFAULTS.items()
     ]
-    with_table(pages, "trials", ["trial", "default objective", "time limit", "rationale"], rows)
+    with_table(
+        pages, "trials", ["experiment", "default objective", "time limit", "rationale"], rows
+    )
 
 
 def with_goals(pages: dict[Path, str]) -> None:

@@ -64,10 +64,10 @@ def test_links_between_pages_lead_somewhere() -> None:
     assert not broken, "\n".join(broken)
 
 
-def test_every_trial_is_described() -> None:
-    """docs/availability.md has two rows for each trial: its fault, written by hand, and its generated defaults."""
+def test_every_experiment_is_described() -> None:
+    """docs/availability.md has two rows for each experiment: its fault, written by hand, and its generated defaults."""
     page = (ROOT / "docs" / "availability.md").read_text()
-    section = page.partition("## Trials and their objectives")[2].partition("\n## ")[0]
+    section = page.partition("## Experiments and their objectives")[2].partition("\n## ")[0]
     described, _, generated = section.partition("<!--")
     names = re.compile(r"^\| `([\w-]+)` \|", re.MULTILINE)
     assert sorted(names.findall(described)) == sorted(names.findall(generated)) != []
