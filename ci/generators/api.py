@@ -63,6 +63,9 @@ import keeps working; see [upgrading](upgrading.md).
 `ci/docs` generates this page from the code.
 """
 
+EXAMPLE = re.compile(r"::\n((?:\n+ {4}.*)+)")
+"""An example in a docstring: the indented lines after two colons and a blank line."""
+
 WIDTH = 80
 """A longer signature has one parameter on each line."""
 
@@ -108,28 +111,35 @@ def _value(module: str, name: str) -> Any:
 
 def _plugin() -> Iterator[str]:
     """The sections about fixtures, markers and hooks."""
-    from pytest_k8sha import plugin
-    from pytest_k8sha.plugin import fixtures, hookspecs, options
+    from pytest_k8sha.plugin import hookspecs, options
 
-    public = [name for name in plugin.__all__ if not name.startswith("_")]
-    rows = ["| fixture | scope | type | meaning |", "|---|---|---|---|"]
-    for name, (node, text) in sorted(_definitions(_source(fixtures.__name__)).items()):
-        if name in public and isinstance(node, ast.FunctionDef) and node.returns:
-            scope = re.search(r"scope='(\w+)'", ast.unparse(node.decorator_list[0]))
-            returned = re.sub(r"^Iterator\[(.*)\]$", r"\1", ast.unparse(node.returns))
-            cells = [
-                f"`{name}`",
-                scope[1] if scope else "function",
-                f"`{returned}`",
-                " ".join(_text(text).split()),
-            ]
-            rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
-    yield from ["## Fixtures", "\n".join(rows), "## Markers"]
+    yield "## Fixtures"
+    yield from _fixtures()
+
+    yield "## Markers"
     for marker in options.MARKERS:
         call, _, text = marker.partition("): ")
         yield f"- `@pytest.mark.{call})`: {text}."
-    yield from ["## Hooks", "A `conftest.py` or another plugin can implement these."]
+
+    yield "## Hooks"
+    yield "A `conftest.py` or another plugin can implement these."
     yield from _members(_definitions(_source(hookspecs.__name__)))
+
+
+def _fixtures() -> Iterator[str]:
+    """One list item for each public fixture, with its type and scope."""
+    from pytest_k8sha import plugin
+    from pytest_k8sha.plugin import fixtures
+
+    for name, (node, text) in sorted(_definitions(_source(fixtures.__name__)).items()):
+        is_public = name in plugin.__all__ and not name.startswith("_")
+        if not (is_public and isinstance(node, ast.FunctionDef) and node.returns):
+            continue
+
+        returned = re.sub(r"^Iterator\[(.*)\]$", r"\1", ast.unparse(node.returns))
+        declared_scope = re.search(r"scope='(\w+)'", ast.unparse(node.decorator_list[0]))
+        scope = declared_scope[1] if declared_scope else "function"
+        yield f"- `{name}: {returned}`, {scope} scope<br>\n" + textwrap.indent(_text(text), "    ")
 
 
 def _describe(name: str, value: Any) -> list[str]:
@@ -322,4 +332,10 @@ def _text(docstring: str) -> str:
 
     text = re.sub(r"(?<!`)`pytest_k8sha\.(?:\w+\.)*(\w+)`", name_link, docstring)
     text = re.sub(r"`?docs/([\w-]+)\.md`?", page_link, text)
-    return re.sub(r"::$", ":", text, flags=re.MULTILINE)
+    return EXAMPLE.sub(_fenced, text)
+
+
+def _fenced(example: re.Match[str]) -> str:
+    """An example of a docstring as a block of Python."""
+    code = textwrap.dedent(example[1]).strip("\n")
+    return f":\n\n```python\n{code}\n```"

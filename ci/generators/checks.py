@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 from itertools import groupby
 from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
 
 from pytest_k8sha.cli import catalog
-from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules import check_index, mutants
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.lint import reference
 
@@ -26,28 +29,40 @@ def checks_page() -> str:
             "fail on. Generated from the code by `ci/docs`."
         ),
     ]
-    for suite, checks in groupby(
-        catalog.described(catalog.read()), key=lambda check: check["suite"]
-    ):
+    described = catalog.described(catalog.read())
+    for suite, checks in groupby(described, key=lambda check: check["suite"]):
         lines += ["", f"## {suite.capitalize()}"]
-        for check in checks:  # with a heading for each, a search for an id leads to the check
-            lines += ["", f"### {check['id']}", "", f"{check['title']}.", ""]
-            lines.append(f"- Severity: {check['severity']}. Impact: {check['impact']}.")
-            if check["requires"]:
-                lines.append("- Requires: " + ", ".join(f"`{name}`" for name in check["requires"]))
-            lines.append(
-                "- Causes: "
-                + ", ".join(dict.fromkeys(f"`{cause['name']}`" for cause in check["causes"]))
-            )
-            if also := [
-                name
-                for name, key in (("manifests", "on_manifests"), ("a copy", "on_copy"))
-                if check[key]
-            ]:
-                lines.append("- Also runs on: " + ", ".join(also))
-            if check["controls"]:
-                lines.append("- Controls: " + ", ".join(check["controls"]))
+        for check in checks:
+            lines += _entry(check)
     return "\n".join(lines) + "\n"
+
+
+def _entry(check: dict[str, Any]) -> list[str]:
+    """Returns the lines about one check. With a heading for each, a search for an id leads to the check."""
+    lines = ["", f"### {check['id']}", "", f"{check['title']}.", ""]
+
+    lines.append(f"- Severity: {check['severity']}. Impact: {check['impact']}.")
+    if check["requires"]:
+        lines.append("- Requires: " + ", ".join(f"`{name}`" for name in check["requires"]))
+
+    causes = dict.fromkeys(f"`{cause['name']}`" for cause in check["causes"])
+    lines.append("- Causes: " + ", ".join(causes))
+
+    inputs = []
+    if check["on_manifests"]:
+        inputs.append("manifests")
+    if check["on_copy"]:
+        inputs.append("a copy")
+    if inputs:
+        lines.append("- Also runs on: " + ", ".join(inputs))
+
+    if check["controls"]:
+        lines.append("- Controls: " + ", ".join(check["controls"]))
+
+    details = inspect.getdoc(resolve_name(check_index.function_of(check["id"])))
+    if details:
+        lines += ["", details]
+    return lines
 
 
 def matrix_page() -> str:

@@ -40,20 +40,21 @@ def main(
     only_list: bool,
     again: bool,
 ) -> None:
-    lanes = from_environment()
-    runs = history.History(Settings.from_environment().cache / "ci" / "runs.jsonl")
-    complete = [name for name, lane in lanes.items() if lane.group != MACHINE]
     if revision is not None and (words or every):
         raise click.UsageError(
             "--changed selects the lanes itself; leave out --all and the names of lanes"
         )
-    try:
-        selected = chosen(lanes, complete if every else words or [QUICK])
-    except LookupError as error:
-        raise click.UsageError(str(error.args[0])) from error
     if limit is None:
         limit = inf if minutes is None else minutes
 
+    lanes = from_environment()
+    test_lanes = [name for name, lane in lanes.items() if lane.group != MACHINE]
+    try:
+        selected = chosen(lanes, test_lanes if every else words or [QUICK])
+    except LookupError as error:
+        raise click.UsageError(str(error.args[0])) from error
+
+    runs = history.History(Settings.from_environment().cache / "ci" / "runs.jsonl")
     with Interruption(), tempfile.TemporaryDirectory(prefix="k8sha-lanes-") as folder:
         scheduler = Scheduler(lanes, runs, Path(folder), limit * MINUTE)
         if revision is not None:
@@ -64,32 +65,32 @@ def main(
             print_lanes(scheduler, lanes.values())
             return
 
-        passed = [lane for lane in selected if every and not again and scheduler.has_passed(lane)]
-        print_passed(passed)
-        optional: dict[Lane, float] = {}
-        if minutes is not None:
-            changed = scheduler.changed_since(history.landed(ROOT)) or []
-            preferred, others = rotation.optional_lanes(
-                lanes.values(), history.commits(ROOT), changed
-            )
-            optional = dict.fromkeys(preferred, limit * MINUTE) | dict.fromkeys(
-                others, minutes * MINUTE
-            )
-            click.echo(f"optional lanes, in order: {', '.join(lane.name for lane in optional)}")
+        passed = already_passed(scheduler, selected) if every and not again else []
+        optional = {} if minutes is None else select_optional(scheduler, minutes, limit)
         scheduler.run([lane for lane in selected if lane not in passed], optional)
-        not_run = [
-            lanes[name]
-            for name in complete
-            if lanes[name] not in passed and not scheduler.has_run(lanes[name])
-        ]
+
+        remaining = [lanes[name] for name in test_lanes if lanes[name] not in passed]
+        not_run = [lane for lane in remaining if not scheduler.has_run(lane)]
         if optional or every:
             click.echo("\nNOT RUN:")
             print_lanes(scheduler, [lane for lane in not_run if lane.group != QUICK])
             print_unproved(scheduler)
         elif not words:
             click.echo(f"\n{len(not_run)} slower lanes were not run: `ci/test --list` names them")
-        good = scheduler.close()
-    sys.exit(0 if good else 1)
+
+        succeeded = scheduler.close()
+    sys.exit(0 if succeeded else 1)
+
+
+def select_optional(scheduler: Scheduler, minutes: float, limit: float) -> dict[Lane, float]:
+    """Returns the optional lanes in order, each with the seconds within which it must be able to end."""
+    changed = scheduler.changed_since(history.landed(ROOT)) or []
+    commits = history.commits(ROOT)
+    preferred, others = rotation.optional_lanes(scheduler.lanes.values(), commits, changed)
+
+    optional = dict.fromkeys(preferred, limit * MINUTE) | dict.fromkeys(others, minutes * MINUTE)
+    click.echo(f"optional lanes, in order: {', '.join(lane.name for lane in optional)}")
+    return optional
 
 
 def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[Lane]:
@@ -102,12 +103,11 @@ def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[
             f"this clone has no revision {name!r}; name a branch, tag or commit after --changed"
         )
 
-    touched = changes.touched_lanes(scheduler.lanes.values(), changed)
-    passed = [lane for lane in touched if not again and scheduler.has_passed(lane)]
-    selected = chosen(scheduler.lanes, [lane.name for lane in touched if lane not in passed])
-
     click.echo(f"files changed since {base[:8]}: {len(changed)}")
-    print_passed(passed)
+
+    touched = changes.touched_lanes(scheduler.lanes.values(), changed)
+    passed = [] if again else already_passed(scheduler, touched)
+    selected = chosen(scheduler.lanes, [lane.name for lane in touched if lane not in passed])
     for lane in selected:
         reason = "any change" if lane.group == QUICK else touched[lane]
         click.echo(f"{lane.name:<20} {lane.seconds / MINUTE:4.0f} min  for {reason}")
@@ -120,11 +120,13 @@ def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[
     return selected
 
 
-def print_passed(lanes: list[Lane]) -> None:
-    if lanes:
-        click.echo(
-            f"passed on these files already (--again runs them): {', '.join(lane.name for lane in lanes)}"
-        )
+def already_passed(scheduler: Scheduler, lanes: Iterable[Lane]) -> list[Lane]:
+    """Returns the lanes that have passed on the current files, and names them."""
+    passed = [lane for lane in lanes if scheduler.has_passed(lane)]
+    if passed:
+        names = ", ".join(lane.name for lane in passed)
+        click.echo(f"passed on these files already (--again runs them): {names}")
+    return passed
 
 
 def print_lanes(scheduler: Scheduler, lanes: Iterable[Lane]) -> None:

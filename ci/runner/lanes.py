@@ -129,24 +129,31 @@ def _words(path: Path) -> set[str]:
 @cache
 def _used_modules(tests: tuple[str, ...]) -> set[str]:
     """The modules whose name occurs in these tests, in the files around them, or in another such module."""
-    files = [
-        file
-        for test in tests
-        for file in (ROOT / test, *(ROOT / test).rglob("*.py"))
-        if file.is_file()
-    ]
-    files += [
-        conftest
-        for file in files
-        for folder in file.parents[:2]
-        for conftest in folder.glob("conftest.py")
-    ]
-    words = {word for file in (*files, *ROOT.glob("tests/*.py")) for word in _words(file)}
+    words: set[str] = set()
+    for file in _files_of(tests):
+        words |= _words(file)
+
     used: set[str] = set()
-    while added := {module for module in _test_modules() if Path(module).stem in words} - used:
-        used |= added
-        words.update(*(_words(ROOT / module) for module in added))
-    return used
+    while True:
+        named = {module for module in _test_modules() if Path(module).stem in words}
+        if named == used:
+            return used
+
+        for module in named - used:
+            words |= _words(ROOT / module)
+        used = named
+
+
+def _files_of(tests: tuple[str, ...]) -> set[Path]:
+    """The files of these tests, their conftest.py files, and the helpers that all tests share."""
+    files = set(ROOT.glob("tests/*.py"))
+    for test in tests:
+        path = ROOT / test
+        for file in [path] if path.is_file() else path.rglob("*.py"):
+            files.add(file)
+            files.update(file.parent.glob("conftest.py"))
+            files.update(file.parent.parent.glob("conftest.py"))
+    return files
 
 
 def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
