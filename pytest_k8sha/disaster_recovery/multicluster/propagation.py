@@ -369,7 +369,17 @@ def check_removal(course: PropagationResult, judge: Judge) -> None:
 def judge_arrival(
     judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")
 ) -> None:
-    """Checks that each round reached each cluster within the limit, as observed in that cluster."""
+    """Checks that each round reached each cluster within the limit, as observed in that cluster.
+
+    The check submits a ConfigMap and a paused Deployment, which starts no pods, to the federation
+    engine in a temporary namespace. It then updates them, moves replicas from one cluster to
+    another, waits, and deletes them. After each request it polls every cluster directly. Each
+    propagation time is the interval from the last poll without the change to the first poll with
+    it. The report also shows the engine's own status, but the verdict does not depend on it.
+
+    The check fails when a change has not reached a cluster after `propagation.within` (300 s), or
+    when the engine does not know the cluster.
+    """
     for name in course.strangers:
         description = f"the engine {course.engine} does not manage it"
         judge.failed(ClusterSubject(name), seen=description, code="cluster-not-registered")
@@ -418,7 +428,11 @@ def judge_arrival(
     remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
 )
 def judge_exactness(judge: Judge, course: PropagationResult) -> None:
-    """Checks that the clusters are identical except for their overrides, and that those have the declared values."""
+    """Checks that the clusters are identical except for their overrides, and that those have the
+    declared values.
+
+    The check fails when a cluster does not get its own override value, or any other field differs.
+    """
     for name in course.clusters:
         if name not in course.objects:
             judge.inconclusive(ClusterSubject(name), "the objects never arrived there")
@@ -448,7 +462,10 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
 )
 def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
-    """Checks that no change was reverted after it arrived."""
+    """Checks that no change was reverted after it arrived.
+
+    The check watches a propagated change for `propagation.steady` (5 s).
+    """
     for name, problem in course.unseen.items():
         judge.inconclusive(ClusterSubject(name), problem)
     for name, change in course.undone.items():

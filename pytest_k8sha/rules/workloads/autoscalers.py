@@ -70,6 +70,12 @@ def _autoscalers_in(manifests: Manifests) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_autoscalers(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
+    """The check includes injected sidecars. For a container with `image: auto`, it reads the container
+    in the running pods.
+
+    An autoscaler is inactive at 0 replicas. The check therefore fails for one whose workload is
+    scaled to 0, unless KEDA, Knative, Flagger or kube-downscaler scaled it down.
+    """
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     results = autoscalers(inventory, real="nodes:real" in cluster.capabilities.known)
     judge.add(with_fixes(inventory, results, fix_autoscaler))

@@ -172,6 +172,10 @@ def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
     on_copy="configuration",
 )
 def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
+    """Budgets are matched against the labels of the running pods, including role labels. A budget that
+    blocks the eviction of a leader fails, unless the owner is known to move the pod: CloudNativePG
+    with a second instance, or Strimzi. With any other owner the result is inconclusive.
+    """
     judge.add(with_fixes(inventory, satisfiable(inventory), fix_budget))
 
 

@@ -131,6 +131,10 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_probes(inventory: Inventory, judge: Judge) -> None:
+    """The check skips a workload with one replica that gets no requests, such as a controller or a
+    load generator. Such a workload has no host port, no Service except for its metrics, and is not
+    a database.
+    """
     judge.add(with_fixes(inventory, probes(inventory), _fix))
 
 

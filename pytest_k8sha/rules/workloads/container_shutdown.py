@@ -139,6 +139,12 @@ def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
     on_copy="configuration",
 )
 def check_shutdown(inventory: Inventory, judge: Judge) -> None:
+    """On a copy, shell scripts are redacted, so the check does not see a delay inside one.
+
+    The check asks for no preStop sleep from a database, or from a workload whose Services are all
+    headless or for metrics. A Service is for metrics if the names of its ports say so, if its name
+    ends in `-metrics` or `-metrics-service`, or if it leads to kube-rbac-proxy.
+    """
     judge.add(with_fixes(inventory, shutdown(inventory), _fix))
 
 

@@ -115,6 +115,9 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_resources(inventory: Inventory, judge: Judge) -> None:
+    """The check includes injected sidecars. For a container with `image: auto`, it reads the container
+    in the running pods.
+    """
     judge.add(resources(inventory))
 
 
@@ -178,6 +181,9 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
     on_copy="configuration",
 )
 def check_image_tags(inventory: Inventory, judge: Judge) -> None:
+    """The check includes injected sidecars. For a container with `image: auto`, it reads the container
+    in the running pods.
+    """
     judge.add(images(inventory))
 
 

@@ -142,6 +142,18 @@ def _retries_in(manifests: Manifests) -> Iterator[Finding]:
     reads=[*permissions.WORKLOADS, *permissions.ROUTES],
 )
 def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check only reads the retry configuration. A request that is routed to a lost pod must be
+    retried on another pod, and a write must not be sent twice.
+
+    - ingress-nginx: the check reads the annotations `proxy-next-upstream` and
+      `proxy-next-upstream-tries`, and the ConfigMap of the controller whose `--controller-class`
+      matches the IngressClass. The defaults pass.
+    - Traefik: the check reads the Middlewares that the Ingress references. Without `spec.retry`
+      Traefik does not retry, but the entry point may have its own Middleware. An Ingress is
+      therefore inconclusive if it references no readable Middleware with `spec.retry`.
+    - Other controllers are not evaluated.
+    - Gateway API routes are listed as skipped.
+    """
     judge.add(
         route_apis.skipped(
             cluster, namespaces, "retries are checked for Ingresses only, not for routes"

@@ -48,6 +48,39 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
     on_copy="configuration",
 )
 def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
+    """The fix for a Deployment sets three replicas, or `minReplicas: 3`, and adds a budget and spread
+    constraints. There is no fix for a StatefulSet, a workload that keeps data, a controller that
+    may have to run alone, or a workload that an operator generates.
+
+    A workload is any object that owns running pods. Its replicas are counted as follows:
+
+    - A Deployment, StatefulSet or DaemonSet counts itself, even if an operator manages it. So does
+      an Argo Rollout, for which a Deployment in `workloadRef` only provides the template.
+    - For any other owner, the topmost one that has a replica count is the workload. The count comes
+      from the CRD's `specReplicasPath`, or from the scale subresource.
+    - If no owner has a replica count, or the user may not list the owners, the pods of the topmost
+      known owner are counted, once for each component.
+    - Workloads of one owner that run the same component behind one Service or PodDisruptionBudget
+      are added up, such as Rook's monitors.
+
+    These workloads need no second replica:
+
+    - One that is scaled to 0, or that KEDA or Knative may scale to 0.
+    - One that gets no requests, such as a controller or a load generator. It has no host port, no
+      Service except for its metrics, and is not a database. `k8sha lint` reports it if the
+      manifests do not show the Services of its namespace.
+    - external-dns, `thanos compact`, kube-state-metrics and the Dex of Argo CD, which must not run
+      twice.
+
+    - A database, cache or broker is recognized by its image or port. It is reported, but gets no
+      replica count as a remedy or patch. Nor does a pod that writes to a claim, or to an `emptyDir`
+      for data such as `/var/lib/grafana`. The remedy names the choices instead. If an operator's
+      resource has a replica count, the remedy names that field.
+    - A StatefulSet, an add-on's component, or a workload that is named as a controller, operator,
+      scheduler or exporter gets no patch for a second replica, because that may need leader
+      election. Ingress controllers, gateways, webhooks, CoreDNS, istiod and metrics-server do get
+      one.
+    """
     judge.add(with_fixes(inventory, replicas(inventory, 2), replica_fixes.fix))
 
 
@@ -79,6 +112,10 @@ def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
+    """The check skips a workload with one replica that gets no requests, such as a controller or a
+    load generator. Such a workload has no host port, no Service except for its metrics, and is not
+    a database.
+    """
     judge.add(with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
 
 

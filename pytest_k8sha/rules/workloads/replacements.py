@@ -87,6 +87,23 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_replaceable(inventory: Inventory, judge: Judge) -> None:
+    """- Two required constraints can exclude each other: with 18 replicas on six nodes in three zones,
+      the last node of a zone may not take the pods of its drained neighbour. The check applies
+      spread constraints, anti-affinity, host ports, node selectors, taints and volumes together,
+      for the restart of a pod, the drain or loss of a node, and the loss of a zone. It fails if a
+      replica stays Pending whichever nodes the scheduler chooses. It is inconclusive if that
+      depends on the choice, on earlier drains (it follows up to 30 placements), on pod affinity or
+      on the pods of other workloads. It does not evaluate free resources, quotas or volume limits.
+      `k8sha whatif` does. A patch requires only the constraints that pass this evaluation, and sets
+      `ScheduleAnyway` for the other.
+    - The check fails for a `topologyKey` that no node has.
+    - A pod with a zonal or local volume cannot move. If other replicas run elsewhere, the check
+      reports the volume and skips that topology domain. It fails if all volumes are in one zone or
+      on one node, if they violate `maxSkew`, or if no node can mount one of them.
+    - A node counts as available if a Karpenter NodePool would add it, given its requirements,
+      taints and limits, or if Cluster Autoscaler's node groups are below their maximum size. If
+      that cannot be determined, the result is inconclusive.
+    """
     judge.add(with_fixes(inventory, replaceable(inventory), spreading.fix))
 
 

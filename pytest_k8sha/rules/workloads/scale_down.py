@@ -76,6 +76,10 @@ def _dips_in(manifests: Manifests) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_scale_down(inventory: Inventory, judge: Judge) -> None:
+    """The check is read-only. After 60 s without measured load, the autoscaler's stabilization window
+    and policies must keep at least half of the maximum replicas. The API defaults keep all of them,
+    because they wait for 300 s.
+    """
     judge.add(with_fixes(inventory, dips(inventory), _fix))
 
 

@@ -197,6 +197,10 @@ def _meant_namespaces(
     on_copy="configuration",
 )
 def check_selectors(inventory: Inventory, judge: Judge) -> None:
+    """Selectors are matched against the labels of the running pods, including role labels. The check
+    skips selectors that match no pod by design, such as the replica Service of a single-instance
+    database.
+    """
     judge.add(with_fixes(inventory, selectors(inventory), services.fix_selector))
 
 

@@ -96,6 +96,13 @@ def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_constraints(inventory: Inventory, judge: Judge) -> None:
+    """- A required spread over zones also keeps replicas on separate nodes, and so do volumes in
+      several zones. If the spread is required over nodes and preferred over zones, the check skips
+      the zones while the replicas run in several.
+    - The check fails if a node selector, node affinity, taints or a shared ReadWriteOnce claim
+      restrict the pods to one node or zone. It also fails if the spread constraint counts other
+      pods that can hide a skew: pods of another workload, or old pods during a rollout.
+    """
     judge.add(with_fixes(inventory, spread_constraints(inventory), spreading.fix))
 
 

@@ -38,6 +38,7 @@ RESTARTS = 5
     needs_cluster="pods and claims",
 )
 def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
+    """No container may have restarted more than 5 times."""
     require(
         [workload for workload in inventory.scalable if workload.kind == "StatefulSet"],
         "running StatefulSet",

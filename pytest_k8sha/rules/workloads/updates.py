@@ -89,6 +89,13 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
     on_copy="configuration",
 )
 def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
+    """With `maxUnavailable: 0`, a rolling update needs room for one more pod. The default of 25% also
+    rounds down to 0 for up to three replicas. The check fails if required anti-affinity, a host
+    port, a ReadWriteOnce claim or a ResourceQuota blocks that pod. It is inconclusive if no node
+    has room for it, or if spread constraints, pod affinity or the pods of other workloads may keep
+    it Pending. It skips an update that stops a pod first under a full quota or on full nodes,
+    because another pod may take the place.
+    """
     judge.add(with_fixes(inventory, rollout(inventory), rollouts.fix))
 
 

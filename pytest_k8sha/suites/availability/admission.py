@@ -142,6 +142,20 @@ def _copy(kind: Kind, obj: Object) -> Object:
 def check_replica_loss(
     cluster: Cluster, namespaces: list[str], demands: Thresholds, judge: Judge
 ) -> None:
+    """The check gracefully deletes the pods behind each webhook's Service while it sends five writes a
+    second that the webhook must admit. It deletes up to three pods, one at a time, because an API
+    server keeps its connection to one of them.
+
+    - Each write updates an existing object that matches the webhook's rules and selectors. If the
+      webhook only handles creation, the write creates a copy of such an object. All writes use
+      `dryRun=All`, so nothing is stored.
+    - The check first confirms in the API server's `/metrics` that the writes reach the webhook,
+      whatever its `matchConditions` are. If they do not, the webhook is inconclusive.
+    - Webhooks that share a Service are tested together.
+    - A webhook's only pod is not deleted if its replacement would have to be admitted by this
+      webhook, or by another webhook that has only one pod.
+    - A webhook whose rules match no existing object, or only new Secrets, is inconclusive.
+    """
     lose_replica(cluster, judge, demands["webhook"], namespaces)
 
 

@@ -28,6 +28,10 @@ _check = partial(
     causes=[Cause("api-server-unhealthy")],
 )
 def check_health(cluster: Cluster, judge: Judge) -> None:
+    """The check reads every `/readyz` and `/livez` check of each API server. The API servers are the
+    endpoints of `default/kubernetes`, plus those that the provider knows, because a server that
+    loses its etcd drops out of the endpoints after 15 s.
+    """
     servers = control_plane.known(cluster)
     control_plane.require_real_addresses(servers)
     responses = control_plane.answers(cluster, servers)
@@ -51,6 +55,10 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("api-server-unhealthy")],
 )
 def check_leases(cluster: Cluster, judge: Judge) -> None:
+    """On a local cluster whose members share the host name of the machine, as on macOS and in ordinary
+    containers, the API servers share one Lease. The check then evaluates that Lease, and lists the
+    individual servers as skipped.
+    """
     now = control_plane.server_time(cluster)
     leases = control_plane.identity_leases(cluster)
     service = managed_control_plane.find(cluster)
@@ -75,6 +83,10 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("too-few-api-servers")],
 )
 def check_count(cluster: Cluster, judge: Judge) -> None:
+    """On EKS, GKE and AKS, you cannot add an API server. Two are enough on EKS, which guarantees two
+    and runs three etcd members. On GKE and AKS one endpoint may represent several API servers, so
+    their number is not evaluated.
+    """
     servers = control_plane.endpoints(cluster)
     service = managed_control_plane.find(cluster)
     managed = service and managed_control_plane.judge_number(service, servers)

@@ -55,6 +55,29 @@ NOT_PROBED = (
     ],
 )
 def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+    """The check detects a ready replica that returns errors by the share of requests that fail. Each
+    Service gets 100 requests, and more if one fails.
+
+    - The default objective detects one faulty replica out of up to eight. One of nine gets 11% of
+      the requests, which may by chance stay below the 10% limit, and one of ten or more stays below
+      it. For larger Services, set a stricter objective, such as
+      `--k8sha-objective "calm: availability >= 99%, p99 < 300ms"`.
+    - If all requests succeed, the check ends when it has sent enough of them. If requests fail or
+      are too slow, it continues until the time limit, so that a brief disturbance has little
+      effect. `"calm within 5min"` extends that limit.
+    - For a Service with session affinity, the check creates a temporary Service without it, to
+      reach all pods.
+    - The ceiling *exercise* is enough for Services with a load balancer address or a node port.
+      Creating a temporary Service needs *disrupt*. With a lower ceiling, a Service that needs one
+      is inconclusive.
+
+    The experiments that inject faults measure their own baseline. They send 30 requests first. If
+    one fails, they continue until 100 consecutive requests have succeeded, for at most 12 s, and
+    the last 100 are the baseline. If its errors explain a missed objective, the experiment is
+    inconclusive. It still fails if the error rate or the longest run of errors is significantly
+    above the baseline (Fisher's exact test, p < 0.001). With 30 requests, an error rate of a few
+    percent often goes unnoticed.
+    """
     probe_services(cluster, judge, present, demands["calm"])
 
 

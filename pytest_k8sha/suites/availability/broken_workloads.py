@@ -49,6 +49,17 @@ _PREEMPT = (
 def check_workloads_run(
     cluster: Cluster, inventory: Inventory, broken_workloads: BrokenWorkloads, judge: Judge
 ) -> None:
+    """The check fails for any workload that is missing replicas because:
+
+    - a container is in a crash loop, or its image or configuration is missing;
+    - a pod has been unschedulable for two minutes;
+    - a quota or policy rejects the pods of a ReplicaSet.
+
+    The finding quotes the reason. It includes the last ten log lines if the user may read both the
+    logs and the Secrets that must be masked in them. Both are redacted. A pod that has been unready
+    for two minutes for any other reason is inconclusive. In a DaemonSet such a pod is not
+    evaluated, because its node may be joining or down.
+    """
     require(
         [workload for workload in inventory.workloads if workload.scalable],
         "workload with replicas",

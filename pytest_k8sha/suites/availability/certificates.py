@@ -105,6 +105,11 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
     reads=["leases.coordination.k8s.io"],
 )
 def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float]) -> None:
+    """The check reads the certificate of every known API server, etcd member (client and peer port),
+    scheduler, controller manager and kubelet, by a TLS handshake. The earliest `notAfter` counts. A
+    kubelet that this machine cannot reach is skipped. Any other address that presents no
+    certificate makes the check inconclusive.
+    """
     listeners = served(cluster)
     answers = ask(listeners)
     addresses = (

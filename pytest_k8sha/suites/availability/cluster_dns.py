@@ -103,7 +103,13 @@ def find(cluster: Cluster) -> NameServer:
     on_copy="configuration",
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
-    """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster has zones."""
+    """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster
+    has zones.
+
+    The check requires two ready DNS server pods on different nodes, and in different zones if the
+    cluster has more than one. On a new kind cluster both pods run on the first node, so the check
+    fails.
+    """
     server = find(cluster)
     nodes = cluster.snapshot.current("v1", "Node")
     zones = {
@@ -224,6 +230,11 @@ def dns_probe(
     causes=[Cause("dns-not-redundant")],
 )
 def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+    """The check kills one DNS server pod without a grace period, while sending 50 queries a second
+    from outside the cluster. The queries go through a temporary node port, which reaches the same
+    pods through the same proxy rules. Each query is sent once, whereas the resolver in a pod tries
+    twice.
+    """
     lose_pod(cluster, judge, demands["names"])
 
 
@@ -272,6 +283,11 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     causes=[Cause("dns-not-redundant")],
 )
 def check_node_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+    """The check powers off the worker node with the most DNS server pods. Until the cluster detects
+    this, the lost pod still gets its share of the queries: half, if there are two pods. The other
+    queries must keep succeeding, and the finding gives the failure rate. If the pods run only on
+    control-plane nodes, which the experiment does not stop, the result is inconclusive.
+    """
     lose_node(cluster, judge, demands["names-node"])
 
 

@@ -65,7 +65,12 @@ _check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
     ],
 )
 def api_servers(bench: LossMeasurement) -> None:
-    """Fails each API server once (killed, frozen or cut off from its etcd, in rotation), then restarts one."""
+    """Fails each API server once (killed, frozen or cut off from its etcd, in rotation), then
+    restarts one.
+
+    In this check, each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or
+    disconnected from its etcd. Then one is restarted. The goal `api` sets the time limit.
+    """
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
         observation = f"{count} running: losing it takes the API down"
@@ -103,8 +108,13 @@ def api_servers(bench: LossMeasurement) -> None:
     causes=[Cause("etcd-failover-fails")],
 )
 def store_members(bench: LossMeasurement) -> None:
-    """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates the loss of several
-    members, also kills that many at once. Writes must continue, and no acknowledged write may be lost."""
+    """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates
+    the loss of several members, also kills that many at once. Writes must continue, and no
+    acknowledged write may be lost.
+
+    In this check, the etcd leader is killed, the next leader is frozen, and a follower is
+    restarted. No acknowledged write may be lost. The goal `writes` sets the time limit.
+    """
     if not _can_lose_member(bench):
         return
 
@@ -140,7 +150,11 @@ def store_members(bench: LossMeasurement) -> None:
     causes=[Cause("etcd-failover-fails")],
 )
 def cut_off(bench: LossMeasurement) -> None:
-    """Isolates the etcd leader. It must accept no write, the others must continue, and it must rejoin."""
+    """Isolates the etcd leader. It must accept no write, the others must continue, and it must
+    rejoin.
+
+    The check partitions the leader from its peers. The goal `writes` sets the time limit.
+    """
     if not _can_lose_member(bench):
         return
 
@@ -184,6 +198,10 @@ def cut_off(bench: LossMeasurement) -> None:
     causes=[Cause("etcd-failover-fails")],
 )
 def check_quorum_loss(bench: LossMeasurement) -> None:
+    """In this check, members are killed until the quorum is lost, and no write may be acknowledged.
+    After one member returns, writes must succeed and none may be lost. Then the same number of
+    members is restarted at once. The goal `quorum` sets the time limit.
+    """
     quorum(bench)
 
 
@@ -313,7 +331,11 @@ def _judge_no_acknowledgement(
     causes=[Cause("etcd-failover-fails")],
 )
 def election(bench: LossMeasurement) -> None:
-    """Kills the leader of etcd in a network with a round trip of 100 ms, and measures the time without a leader."""
+    """Kills the leader of etcd in a network with a round trip of 100 ms, and measures the time
+    without a leader.
+
+    The check kills the leader. The goal `election` sets the time limit.
+    """
     if not _can_lose_member(bench):
         return
 

@@ -53,6 +53,35 @@ def check_killed_leader(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """The check kills all processes of the primary's container. The following also applies to the
+    other faults of a primary, AVL-DBS-003 and AVL-DBS-008 to AVL-DBS-011.
+
+    No fault is injected unless the database has one primary, and each replica receives a write
+    within 45 s. A database without automatic failover is reported at once, and only the kill is
+    injected. That applies if the server has no failover of its own, no operator owns it, and no pod
+    or ConfigMap of its namespace mentions a failover tool.
+
+    During the fault, a client writes through each of these endpoints, and reads its table after
+    each write:
+
+    - A Service for writes. With multi-primary replication, that is a Service that leads to several
+      members.
+    - A pool or proxy in the database's namespace. That is a Service whose pods run PgBouncer,
+      PgCat, Pgpool, Odyssey, ProxySQL, MaxScale, MySQL Router or HAProxy, and name the database or
+      one of its Services in their labels, variables, arguments or ConfigMaps. Its port is the
+      database's, or 5000, 6432, 6033 or 6446.
+    - The Sentinels that monitor the primary. The client asks them again after each error.
+
+    The fault lasts until every client writes again, or until 30 s after both the time limit and the
+    failover. An endpoint that accepts no write before the fault is listed as skipped. If the
+    restore plan names it under `endpoints`, the result is inconclusive.
+
+    The clients run in a replica's container, with its credentials. If PostgreSQL rejects those over
+    the network, as it does under most operators, the experiment creates a role that is granted only
+    its own table, expires after two hours, and is dropped with the table. A pool must route the
+    database `postgres`. If their own replica is promoted, the network must let a pod reach itself
+    through a Service.
+    """
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.KILL)
 
 
@@ -74,6 +103,9 @@ def check_frozen_leader(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """The check freezes the processes of the primary's container until another member has taken over.
+    A liveness probe may restart a frozen primary before it is resumed.
+    """
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FREEZE)
 
 
@@ -111,6 +143,18 @@ def check_partition_from_replicas(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """The primary is partitioned from the other members, sentinels and arbiters. The database must
+    fail over safely, or the primary must keep accepting writes alone.
+
+    - A synchronous primary that stops writing while it is cut off loses nothing, but fails the
+      outage limit if no other member takes over.
+    - A partition in which no member takes over is inconclusive if a sentinel, witness or failover
+      tool was not ready, or if the database is Redis or Valkey, whose replicas should have taken
+      over.
+    - The clients are on the replicas' side. If the primary stays, their outage is not evaluated.
+    - A Galera cluster that has split into equal sides of two or more members fails with missing
+      writes, not with two primaries.
+    """
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_REPLICAS)
 
 
@@ -149,6 +193,10 @@ def check_isolated_primary(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """If an operator manages the database, the experiment is repeated with the primary's node cut off
+    from the API server, and the primary cut off from all pods of other nodes, including the
+    operator.
+    """
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_BOTH)
     # An operator relies on the kubelet's reports, so it may fail over only when the node is partitioned too.
     operated = [

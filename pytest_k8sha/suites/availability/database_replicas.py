@@ -57,6 +57,7 @@ _check = partial(check, impact="disrupt", controls=CONTROLS, requires=["nodes:re
     ],
 )
 def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: Judge) -> None:
+    """The check deletes a replica's pod. A pod that starts as a primary must be a replica within 90 s."""
     with (
         ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock,
         ThreadPoolExecutor(len(databases) or 1) as pool,
@@ -144,6 +145,9 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
     ],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
+    """Nothing is written to a replica that would accept it. This check then fails, and the failover
+    experiments are inconclusive.
+    """
     _each(judge, databases, _judge_read_only)
 
 
@@ -213,6 +217,18 @@ def _refuses(database: PodDatabase, member: str, table: str) -> bool:
     ],
 )
 def check_services(databases: list[Database], judge: Judge) -> None:
+    """The check covers each Service for the database's port whose role is known in one of these ways:
+
+    - It selects a role, such as `role: primary` or `isMaster: "true"`.
+    - It has a role label, such as `spilo-role: master` of Zalando's operator.
+    - It has no selector, and its Endpoints hold Patroni's leader lock, like `NAME-ha` of Crunchy's
+      operator.
+    - It has a suffix such as `-rw`, `-primary` or `-read`.
+
+    An endpoint that is the cluster IP of another Service stands for that Service's endpoints. A
+    Service may lead to several shards, and is checked for each. In a sharded database a label that
+    only names a StatefulSet, such as OpsTree's `role: leader`, does not count as a role.
+    """
     _each(judge, databases, _judge_services)
 
 

@@ -59,6 +59,27 @@ def found(
     causes=[Cause("database-not-replicated")],
 )
 def check_replication(databases: list[Database], judge: Judge) -> None:
+    """k8sha lists the processes of each container whose image, command or port suggests a database,
+    and asks the server for its role. Servers belong to one database if they have the same
+    controller or replicate from each other. Each shard is a database of its own. Sentinels,
+    arbiters, witnesses of repmgr (`REPMGR_NODE_TYPE=witness`) and the monitor of pg_auto_failover
+    hold no data, and are not members.
+
+    Statements run with the client in the server's container, so credentials never leave it. The
+    variables of the official and Bitnami images and of common operators are read, also in their
+    `_FILE` form. For Redis and Valkey, so is `requirepass` in the configuration file that the
+    container's command names, or else in a `*.conf` file of the usual folders or of a volume. If no
+    login works, the checks are inconclusive and name the pod. With MongoDB's own operator the last
+    resort is the key file, which logs in as `__system`.
+
+    The database must have one primary, and each replica must have a new write within 10 s. A
+    replica that is configured to apply writes late only has to be connected, and does not count as
+    a replica. A single Redis without persistence counts as a cache and is skipped, unless the
+    restore plan names it.
+
+    The test data is in tables of the database `postgres` for PostgreSQL, in schemas for MySQL, in
+    collections for MongoDB, and in keys for Redis.
+    """
     follow(judge, databases)
 
 

@@ -85,6 +85,10 @@ class DrainResult:
     causes=[Cause("cordon-ignored", "maintenance", "{object} got a new pod while cordoned")],
 )
 def check_cordon(cluster: Cluster, namespace: str, present: Inventory, judge: Judge) -> None:
+    """The check creates a pod that prefers a node, cordons the node, and creates a second such pod,
+    which must be scheduled elsewhere. This detects policies that add tolerations, and so send pods
+    to nodes that are being drained. It also works on simulated nodes.
+    """
     cordon(cluster, judge, namespace, present)
 
 
@@ -227,6 +231,27 @@ def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
     ],
 )
 def check_drain(drained: DrainResult, judge: Judge) -> None:
+    """The check cordons one worker node and evicts its pods. As with `kubectl drain`, pods without a
+    controller are not evicted, because nothing would replace them.
+
+    A drain waits while a PodDisruptionBudget waits for a replacement pod. If waiting cannot help,
+    it fails sooner. The same rules apply to `cluster.drain`, `k8sha chaos run` and drills:
+
+    - It fails after 3 s if the budget allows no eviction even when all pods are ready:
+      `minAvailable` equal to the replicas, `maxUnavailable: 0`, or a percentage that rounds up to
+      all.
+    - It fails after 3 s if two budgets select the same pod, or Kubernetes cannot count a budget's
+      pods.
+    - It fails after 15 s if the replacement pod is unschedulable. On an existing cluster, which may
+      have a node autoscaler, it waits for the timeout.
+    - It fails after 3 s if the budget waits for pods that have been unready for 15 minutes. For a
+      more recent crash loop, it waits for the timeout.
+    - It waits for the timeout if an operator manages the budget, or the budget selects one role,
+      such as a database's primary, because the operator may move the pod.
+
+    An experiment whose drain is still waiting for a replacement pod, or finds no pod to evict, is
+    inconclusive.
+    """
     judge_drain(judge, drained)
 
 

@@ -56,6 +56,9 @@ AUDIT_TIMEOUT = 15.0
     ],
 )
 def check_encryption(cluster: Cluster, namespace: str, judge: Judge) -> None:
+    """The check creates a Secret through each API server, and reads its raw value from each etcd
+    member. The value must begin with `k8s:enc:` and must not contain the plain text.
+    """
     encryption(cluster, judge, namespace)
 
 
@@ -145,6 +148,9 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
     ],
 )
 def check_audit_log(cluster: Cluster, namespace: str, judge: Judge) -> None:
+    """The check requests a unique name from each API server, and waits for that name to appear in the
+    audit log.
+    """
     audit(cluster, judge, namespace)
 
 

@@ -67,6 +67,7 @@ def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
     needs_cluster="the API server's answer",
 )
 def check_evictions(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
+    """The check also fails for `karpenter.sh/do-not-disrupt` without a `terminationGracePeriod`."""
     rehearse(cluster, judge, inventory)
 
 

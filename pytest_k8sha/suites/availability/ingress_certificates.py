@@ -191,6 +191,21 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
 def check_hosts(
     cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]
 ) -> None:
+    """The check covers every host in `spec.tls` of an Ingress. The certificate must match the host,
+    and must remain valid for the duration of the goal `certificate`. For a Gateway, it checks the
+    certificate of each HTTPS or TLS listener for the host names of its routes, at the Gateway's
+    address or in its Secrets.
+
+    The check gets the certificate by a TLS handshake with the address in the Ingress status. If
+    that returns no certificate for the host, it reads the Secret, and discards the private key that
+    the API returns with it. In that case the result is inconclusive if the user may not read the
+    Secret, or if the controller is not known to serve it. ingress-nginx, Traefik and the NGINX
+    Ingress Controller serve the Secret. An AWS ALB gets its certificate from ACM.
+
+    A certificate that cert-manager renews may expire sooner, as long as its renewal is not overdue.
+    This also applies if the Secret was copied from another namespace or belongs to the controller.
+    A Certificate that has not been *Ready* for an hour fails.
+    """
     selected = inventory.read(cluster, namespaces).ingresses
     gateways = (entry for find in TLS_HOST_FINDERS for entry in find(cluster, namespaces))
     judge.add(judge_hosts(cluster, selected, goals["certificate"], gateways))

@@ -37,6 +37,19 @@ if TYPE_CHECKING:
     on_copy="configuration",
 )
 def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """On manifests, a missing Service, Gateway or ReferenceGrant is reported only if the manifests
+    appear to contain the objects of that namespace. Otherwise the result is unknown.
+
+    For HTTPRoutes, GRPCRoutes, TLSRoutes, TCPRoutes and UDPRoutes of `gateway.networking.k8s.io`,
+    the check requires the following:
+
+    - The parent Gateway or ListenerSet exists, and has a listener that allows the route's
+      namespace, kind and host names.
+    - Each backend Service and its port exist. Backends of other kinds are listed as skipped.
+    - A backend or certificate in another namespace has a ReferenceGrant.
+    - The Gateway's class exists, and no condition of the route, Gateway or listener reports a
+      problem.
+    """
     judge.add(results(cluster, namespaces))
 
 

@@ -43,5 +43,10 @@ def check_replica_loss(
     finders: Sequence[Finder],
     namespaces: list[str],
 ) -> None:
+    """The check sends requests to the first rule of each Ingress while it kills the controller's pods.
+    It kills several pods, because a load balancer may route this machine to only one of them. It
+    kills one at a time and waits until all are ready again. It kills at most three, and the report
+    says so if there are more. Gateway API routes are listed as skipped.
+    """
     ingress_controllers.skip_routes(cluster, judge, namespaces)
     ingress_controllers.lose_replica(cluster, judge, present, demands["ingress"], finders)

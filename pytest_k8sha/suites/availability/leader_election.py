@@ -140,6 +140,7 @@ def candidates(
     reads=["leases.coordination.k8s.io"],
 )
 def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
+    """Lease durations that a managed service or OpenShift's operator sets are not checked."""
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
     judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
@@ -236,6 +237,10 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
 def check_leader_crash(
     cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]
 ) -> None:
+    """In this check, the leading scheduler and controller manager are killed. Others must take over,
+    and a new pod must be scheduled. Then the new leaders are restarted, and their Leases also have
+    to expire. The goal `takeover` sets the time limit.
+    """
     leaders = candidates(cluster, judge, goals["takeover"])
     if leaders:
         kill_leaders(cluster, judge, namespace, leaders)
@@ -269,6 +274,11 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
 def check_leader_hang(
     cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]
 ) -> None:
+    """In this check, the leading scheduler is frozen (SIGSTOP), and the leading controller manager
+    loses its connection to its member's API server. Others must take over, a new pod must be
+    scheduled, and the old leaders must step down when they resume. On a cluster without
+    `links=true`, both leaders are frozen. The goal `takeover` sets the time limit.
+    """
     leaders = candidates(cluster, judge, goals["takeover"])
     if leaders:
         freeze_leaders(cluster, judge, namespace, leaders)

@@ -70,6 +70,9 @@ def share_interval(count: int, total: int) -> Interval:
     ],
 )
 def check_weights(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check passes if weight 0 gets no request, and weight 70 is within the 99.9 % Wilson interval
+    of the share of 2000 requests. As the positive control, both versions serve without weights.
+    """
     run_trial(cluster, judge, time_limit(request.config), weights_trial)
 
 
@@ -161,6 +164,10 @@ def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
     ],
 )
 def check_control_plane_loss(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check passes if no request fails while all pods of the control plane are stopped, also from
+    a caller that has sent none before. As the positive control, the callers are served with the
+    control plane. During the check, no new pod can join the mesh.
+    """
     config = request.config
     if config.getoption("k8sha_team") or config.getini("k8sha_teams"):
         raise NotEvaluated(

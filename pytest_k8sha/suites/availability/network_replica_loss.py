@@ -57,6 +57,19 @@ CODES = {
     causes=[Cause("network-replica-loss")],
 )
 def check_replica_loss(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
+    """The check stops the leader of Cilium's operator, or up to three replicas of Typha one after the
+    other. It measures these steps before the fault, as the positive control, and again while the
+    replica is stopped:
+
+    - Another replica holds the operator's Lease.
+    - A new pod with new labels on each node (at most 20) answers a client pod.
+    - With a new NetworkPolicy, one port of each new pod stops answering, while a second port, which
+      the policy allows, still does.
+    - After the policy is deleted, both ports answer again.
+
+    Nothing is stopped unless all replicas are ready. An operator or a Typha with one replica fails
+    without a fault.
+    """
     lose_replicas(cluster, judge, namespace, demands["network"].within)
 
 
@@ -255,6 +268,10 @@ def judge_steps(
     ],
 )
 def check_relay_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
+    """The check stops one replica of Hubble Relay. The others must stay connected to every node that
+    has a ready agent, and the restarted one must connect to all of them again. The check runs
+    `hubble list nodes` in the pod of an agent, so it is inconclusive if the relay serves TLS.
+    """
     lose_relays(cluster, judge, demands["network"].within)
 
 

@@ -36,6 +36,12 @@ if TYPE_CHECKING:
     reads=["deployments.apps"],
 )
 def check_replicas(cluster: Cluster, judge: Judge) -> None:
+    """The check fails for:
+
+    - fewer than two ready replicas of Cilium's operator or of Typha;
+    - a Hubble Relay without a ready replica;
+    - a component with all replicas on one node.
+    """
     components = served(cluster, [*NETWORK_COMPONENTS, *FLOW_RELAYS])
     installed = [
         replicas for component in components for replicas in replicas_of(cluster, component)

@@ -152,6 +152,13 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     causes=[Cause("requests-lost-with-node")],
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
+    """When a node loses its kubelet, the containers keep running, so clients should see no errors. The
+    cluster marks the node as unreachable, its pods are removed from the EndpointSlices, and other
+    pods take over. A workload with all replicas on that node is down until new pods are ready. If a
+    Service without a ready endpoint still answers after 30 s, the result is inconclusive. The
+    experiment prefers a worker node that runs a StatefulSet pod. The objective applies until the
+    node is powered off.
+    """
     without_kubelet.traffic.judge(judge)
     for frontend in without_kubelet.stale:
         judge.inconclusive(
@@ -302,6 +309,19 @@ def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[
     ],
 )
 def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
+    """A node without its kubelet appears lost, but its containers keep writing. The check therefore
+    requires the pods of a StatefulSet to stay *Terminating*, and no second pod with the same name
+    to start. It then powers off the node and adds the taint `node.kubernetes.io/out-of-service`.
+    The pods must be re-created with the same names and claims.
+
+    - If a claim's volume is on the lost node, the new pod stays *Pending* until the node returns.
+      It must keep its name and claim, and must not get another volume.
+    - If there is no StatefulSet, this check stops no node.
+    - The taint also evicts pods, so the check needs the cluster to evict them first. By default
+      pods tolerate a lost node for 300 s, which exceeds the time limit of the `kubelet` experiment.
+      The check is inconclusive until you raise the limit, for example with
+      `--k8sha-objective "kubelet within 450s"`.
+    """
     judge_names(judge, without_kubelet)
 
 

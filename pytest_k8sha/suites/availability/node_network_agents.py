@@ -234,6 +234,20 @@ def _cross_node_probes(
 def check_network_agents(
     cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge
 ) -> None:
+    """The check kills all network agents on one node at once, if the provider can kill containers. It
+    then replaces their pods, as an upgrade does. Agents (CNI, kube-proxy) are recognised by the
+    name of their DaemonSet.
+
+    - An established connection must stay open, and new connections must succeed.
+    - Traffic that a NetworkPolicy denies must stay blocked throughout. Afterwards the check deletes
+      the policy and expects a response, to confirm that the target pod was running. This detects an
+      agent whose pod template has changed since it started, and an agent that removes its rules on
+      exit.
+    - Pods on that node and on another node also send requests to each other's Service addresses,
+      each on a new connection. This part is not evaluated if only one node can run pods. It is
+      inconclusive if a pod did not start, or if the pods could not reach each other before the
+      fault.
+    """
     check_agent_replacement(cluster, judge, namespace, demands["agents"])
 
 

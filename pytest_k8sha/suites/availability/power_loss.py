@@ -51,6 +51,13 @@ def check_zone_outage(
     judge: Judge,
     power_losses: PowerLosses,
 ) -> None:
+    """The check stops all nodes of one zone at once. Of the zones without a control-plane node, it
+    selects the one with the most workloads. Until the cluster detects the loss, some requests go to
+    lost pods, so individual errors do not fail the check. The check requires that:
+
+    - some requests succeed at all times, and the errors stop;
+    - each workload with pods in that zone had a ready pod in another zone when the nodes stopped.
+    """
     power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
 
 
@@ -66,6 +73,11 @@ def check_zone_outage(
 def check_node_rescheduling(
     cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
 ) -> None:
+    """The check stops the worker node with the most workloads.
+
+    A pod stays on a lost node until its toleration expires, after 300 s by default. A pod whose
+    toleration exceeds the goal `replaced` fails immediately.
+    """
     power_losses.judge_replacement("AVL-NOD-001", cluster, judge, namespace, present)
 
 
@@ -88,6 +100,13 @@ def check_node_rescheduling(
 def check_zone_rescheduling(
     cluster: Cluster, namespace: str, present: Inventory, judge: Judge, power_losses: PowerLosses
 ) -> None:
+    """The check stops all nodes of a zone. It also works on simulated nodes.
+
+    A pod stays on a lost node until its toleration expires, after 300 s by default. A pod whose
+    toleration exceeds the goal `replaced` fails immediately.
+
+    The nodes of a zone are evicted one at a time, 10 s apart (`--node-eviction-rate`).
+    """
     power_losses.judge_replacement("AVL-ZON-001", cluster, judge, namespace, present)
 
 

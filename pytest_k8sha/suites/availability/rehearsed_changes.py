@@ -55,7 +55,15 @@ def _journal(cluster: Cluster) -> Journal:
     ],
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
-    """Applies each manifest to a copy. Changes that depend on operators or webhooks are inconclusive."""
+    """Applies each manifest to a copy. Changes that depend on operators or webhooks are
+    inconclusive.
+
+    It fails for an unknown or immutable field, and for a refusal by admission. A changed immutable
+    field passes if the deployment tool recreates the object; see AVL-CHG-003.
+
+    It is inconclusive if a custom resource or a webhook changes, a webhook matches a changed
+    object, or the copy cannot enforce an admission policy.
+    """
     report(judge, rehearsal.applied, "no object is rejected")
 
 
@@ -73,7 +81,11 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     ],
 )
 def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
-    """Counts the ready pods behind each Service before and after the change."""
+    """Counts the ready pods behind each Service before and after the change.
+
+    It fails if a Service keeps less than half of its ready endpoints. It is inconclusive if a port
+    or the selector is removed, or no pod declares a new target port.
+    """
     from pytest_k8sha.whatif.change import endpoints
 
     report(judge, endpoints.effects(rehearsal), "every Service keeps its endpoints")
@@ -89,7 +101,38 @@ def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     causes=[Cause("change-deletes", "maintenance", "The change deletes {object}")],
 )
 def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
-    """Lists the objects that pruning deletes, with their dependents."""
+    """Lists the objects that pruning deletes, with their dependents.
+
+    It is inconclusive if a custom resource or a webhook is deleted. Without `--base`, these objects
+    are pruned if the manifests lack them:
+
+    - Helm: those of the release, except with `helm.sh/resource-policy: keep`.
+    - Argo CD: those of the Application, except CRDs, those with `Prune=false` in their sync options
+      or in the Application's, and under an automated sync without `prune`.
+    - Flux: those of the Kustomization or HelmRelease, except with `prune: disabled`, `reconcile:
+      disabled` or `ssa: Ignore`, or with `spec.prune: false`.
+    - `kubectl apply --applyset`: those of the ApplySet, with any of these exceptions.
+    - Otherwise: untracked workloads, Services, Ingresses, claims, budgets, autoscalers and
+      NetworkPolicies in the same namespaces, except system namespaces, with any of these
+      exceptions.
+
+    Hooks, objects with an owner and the claims of StatefulSets are not pruned, but are deleted with
+    their owner or namespace. If an Application or Kustomization is in another cluster or cannot be
+    read, it is assumed to prune and to have no other options.
+
+    An object is deleted and created again in these cases:
+
+    - Its update is invalid, and it has Flux's `force: enabled` or `spec.force`, has Argo CD's
+      `Force=true` without `ServerSideApply=true`, or is a hook.
+    - Any object of its Application changes, and it has `Force=true` with `Replace=true`, or is a
+      hook of Argo CD with the default deletion policy. With `ApplyOutOfSyncOnly=true`, the former
+      must change itself.
+
+    An annotation counts both in the manifest and on the live object, so the change that removes it
+    still recreates the object. `Replace=true` alone is an update. If the new object is invalid as
+    well, Flux deletes the old one and creates none. Recreating a claim, volume, namespace, CRD,
+    Service or running workload fails, and recreating a custom resource is inconclusive.
+    """
     from pytest_k8sha.whatif.change import deletions
 
     report(judge, deletions.effects(rehearsal), "nothing is deleted")
@@ -105,7 +148,22 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     ],
 )
 def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
-    """Lets the controllers and the scheduler of a copy roll the change out."""
+    """Lets the controllers and the scheduler of a copy roll the change out.
+
+    It fails if a rollout cannot finish, pods are preempted, no replica remains, or a new pod would
+    lack an object or key, or be rejected by admission or the kubelet.
+
+    The copy attaches no volumes and has no kubelets, so two rules apply instead. A rolling update
+    fails if the new pod waits for the ReadWriteOnce volume of the old one. The kubelet rejects
+    `runAsNonRoot` with `runAsUser: 0`, another operating system than the node's, and a sysctl that
+    would apply to the whole node. Whether it allows an unsafe sysctl cannot be read.
+
+    It is inconclusive if it depends on the node whether the kubelet accepts a pod, or if a node
+    autoscaler or an operator may provide what is missing. An operator may do so only if a changed
+    custom resource owns the object, names it in a field, has a name that is part of the object's
+    name, or installs others, as a HelmRelease does. Monitors, rules, routes, network policies and
+    autoscalers do not count.
+    """
     from pytest_k8sha.whatif.change import rollouts
 
     report(judge, rollouts.effects(rehearsal), "every rollout finishes, and no pod is preempted")
@@ -130,7 +188,20 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
 def judge_connections(
     judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]
 ) -> None:
-    """Evaluates the network policies between workloads before and after the change. No packets are sent."""
+    """Evaluates the network policies between workloads before and after the change. No packets are
+    sent.
+
+    It fails if a team newly reaches another team. It also fails if the change blocks DNS, a
+    connection that a rule allowed (between teams, by naming the other end), or every port between
+    two workloads of a namespace. A finding belongs to the namespace whose NetworkPolicy or labels
+    changed.
+
+    It is inconclusive if another connection is blocked, or if a policy of a network plugin or mesh
+    may overrule a failure.
+
+    Teams come from the declared tenants and from namespace labels. A namespace without a team
+    counts as its own team. New connections from and to platform namespaces do not fail.
+    """
     from pytest_k8sha.whatif.change import connections
 
     report(
@@ -160,7 +231,10 @@ def judge_connections(
     ],
 )
 def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> None:
-    """Loses each zone and drains all nodes, on copies from before and after the change."""
+    """Loses each zone and drains all nodes, on copies from before and after the change.
+
+    It is inconclusive if the scheduler's choice decides, or if the last spreading rule is removed.
+    """
     from pytest_k8sha.whatif.change import resilience
 
     report(

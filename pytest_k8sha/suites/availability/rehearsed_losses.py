@@ -78,7 +78,39 @@ class Sweeps:
     ],
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
-    """Loses each zone of a copy in turn, and lets the scheduler place the replacements."""
+    """Loses each zone of a copy in turn, and lets the scheduler place the replacements.
+
+    Pods that are not judged:
+
+    - Ready pods of DaemonSets and static pods take up room, and never move.
+    - Pods that are missing or not ready before any fault.
+    - The pods of running Jobs. The result says if one eviction fails the Job for good: no retry of
+      `backoffLimit` is left, or `podFailurePolicy` does not allow one.
+    - Other pods that run to completion, and pods with a negative priority. Any other pod without a
+      controller fails.
+    - GKE's balloon pods, and other pods with the annotation
+      `cluster-autoscaler.kubernetes.io/daemonset-pod`, unless a built-in controller owns them.
+
+    Members of the control plane that are not ready before the loss count as lost. A control plane
+    node without a zone label is lost with no zone, and is listed as skipped. The members are found
+    as follows:
+
+    - On kubeadm, RKE2, OpenShift and kOps, by their static pods.
+    - On k3s and RKE, by the roles of the nodes. etcd and the API servers can be on separate nodes.
+    - On Talos, by its static pods, with an etcd member on each control plane node.
+    - With etcd outside the cluster or as a system service, k3s with an SQL database, k0s
+      controllers that are nodes, and MicroK8s, by the roles of the nodes. etcd is then unknown, so
+      the loss of a control plane node is inconclusive.
+    - On EKS, GKE, AKS, hosted control planes and k0s controllers that are not nodes, the control
+      plane is assumed to stay up, and is listed as skipped.
+
+    An inconclusive finding has the code `waits-for-lost-node` if the removal of the lost node is
+    the only condition, and `no-majority` if a quorum is in doubt. For pods that stay Pending, it
+    has the code of the cause. Other conditions of a recovery have `conditional-recovery`.
+
+    If a workload stays down, the answer names the workloads and routes that depend on it. That
+    changes no verdict.
+    """
     zones = scenarios.zones(sweep.source.snapshot)
     if len(zones) < 2:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
@@ -98,7 +130,12 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     causes=[Cause("lost-with-node"), Cause("replicas-colocated", code=_COLOCATED), *_OF_LOSSES],
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
-    """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share one trial."""
+    """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share
+    one trial.
+
+    Nodes with the same labels, taints, size and pods share one scenario. Pods and the control plane
+    are judged as in AVL-WIF-001.
+    """
     _judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
 
 
@@ -110,7 +147,28 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     causes=[Cause("lost-in-upgrade"), *_OF_DRAINS, Cause("too-few-nodes", code="too-few-nodes")],
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
-    """Cordons, drains and uncordons each node of a copy, without a surge node."""
+    """Cordons, drains and uncordons each node of a copy, without a surge node.
+
+    The nodes are drained in the order of their names, as with `kubectl drain --ignore-daemonsets
+    --delete-emptydir-data --force`. Without these flags, kubectl refuses a node that has a
+    DaemonSet's pod, a pod with an `emptyDir` volume, or a pod without a controller.
+
+    Besides at a budget that allows no eviction, a drain stops in these cases:
+
+    - A budget with `maxUnavailable` or a percentage selects the pod of a Job, even a finished one.
+      Kubernetes then cannot count its pods. A real drain deletes finished pods, so it may continue
+      if it reaches their nodes first.
+    - A workload's pods have `karpenter.sh/do-not-disrupt`, and their NodePool has no
+      `terminationGracePeriod`.
+
+    The pods that AVL-WIF-001 does not judge are not judged here either, and neither are these:
+
+    - Pods that delay an autoscaler, but not every drain: those with
+      `cluster-autoscaler.kubernetes.io/safe-to-evict=false`, and those with
+      `karpenter.sh/do-not-disrupt` that belong to a Job or have a time limit.
+    - OpenShift's guard pods. A drain evicts them through their budgets, and they return after the
+      uncordon.
+    """
     _judge(judge, sweep, [scenarios.upgrade(sweep.source.snapshot)], namespaces)
 
 
@@ -135,7 +193,12 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     ],
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
-    """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned."""
+    """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned.
+
+    The nodes of `--lose` are judged as in AVL-WIF-001. Those of `--drain` are all cordoned, then
+    drained as in AVL-WIF-003, and stay cordoned. A pod with `karpenter.sh/do-not-disrupt` makes
+    `--drain` inconclusive instead of failed, because kubectl ignores the annotation.
+    """
     require_selection(whatif)
     select = partial(scenarios.selected, sweep.source.snapshot)
     selected = [

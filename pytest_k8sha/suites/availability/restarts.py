@@ -135,6 +135,11 @@ def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
     on_copy="configuration",
 )
 def check_objects(restarts: Restarts, judge: Judge) -> None:
+    """The check fails if one of these is missing: a ConfigMap or key, a claim, a ServiceAccount, a
+    PriorityClass, a RuntimeClass, a ResourceClaim or its template, a SecretProviderClass of the
+    Secrets Store CSI Driver, or the CSIDriver or StorageClass of an ephemeral volume. It also fails
+    if a claim is terminating or lost. References with `optional: true` are not required.
+    """
     restarts.apply(judge, partial(required_objects.objects, restarts.lookup))
 
 
@@ -155,6 +160,9 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_secrets(restarts: Restarts, judge: Judge) -> None:
+    """The check includes the Secrets of CSI volumes. It keeps only the names and keys of Secrets. If
+    the user may not list them, each workload that needs a Secret is inconclusive.
+    """
     restarts.apply(judge, partial(required_objects.secrets, restarts.lookup))
 
 
@@ -175,6 +183,11 @@ def check_secrets(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
+    """The check covers the pull secrets of the template, its service account and injectors. A pull
+    secret that only the running pod has counts if a mutating webhook or policy matches the pod. If
+    it could also come from an earlier version of the service account, a dry run decides. Without
+    one, the result is inconclusive.
+    """
     restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
 
 
@@ -200,6 +213,15 @@ def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
+    """Pod Security is evaluated from the namespace's `enforce` and `enforce-version` labels, and a
+    LimitRange with its current defaults. At the ceiling `rehearse` or higher, a dry run confirms
+    each of these violations. A ResourceQuota is evaluated with its scopes, after the old pod has
+    released its share.
+
+    Pod Security defaults and exemptions in the API server's configuration cannot be read. An exempt
+    workload is reported unless a dry run is allowed, or `managedFields` show that one of its pods
+    was admitted under the current label.
+    """
     restarts.apply(judge, restarts.admission().built_in)
 
 
@@ -219,6 +241,17 @@ def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_policies(restarts: Restarts, judge: Judge) -> None:
+    """At the ceiling `observe`, a ValidatingAdmissionPolicy is evaluated if it has no parameters and
+    uses only field access, `variables`, `has`, `in`, comparisons, logical operators, `all`,
+    `exists`, `startsWith`, `endsWith` and `contains`. Other policies and validating webhooks are
+    skipped and named.
+
+    At the ceiling `rehearse` or higher, a dry run decides, unless the policy depends on the user.
+    Webhooks see your user instead of the pod's controller.
+
+    The message of a webhook or a `messageExpression` is not recorded, because it can quote secret
+    values. The remedy has a kubectl command that shows it.
+    """
     restarts.apply(judge, restarts.admission().configured)
 
 
@@ -244,6 +277,15 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
+    """The check fails if no schedulable node matches the pod's node selector, node affinity,
+    tolerations and volumes. It also fails if the kubelet rejects the pod for `runAsNonRoot` with
+    `runAsUser: 0`, another operating system, or a sysctl for the whole node. An unsafe sysctl is
+    inconclusive unless a pod is ready, because the kubelet's `allowedUnsafeSysctls` cannot be read.
+
+    A workload is skipped if it uses another scheduler, or if Karpenter or Cluster Autoscaler may
+    add a node for it. No new node helps with a local volume, or with a zone outside the node pools.
+    A pod whose volume only a future node would reach is inconclusive.
+    """
     restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).matching)
 
 
@@ -265,6 +307,15 @@ def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
     on_copy="configuration",
 )
 def check_room(restarts: Restarts, judge: Judge) -> None:
+    """The check fails if a replica fits on no other matching node, even with preemption. The volume
+    limits of CSI drivers count too. It is inconclusive if the pods of one node may not all fit
+    elsewhere. It skips a workload if that holds for a zone, or if its scheduling constraints may
+    leave only full nodes.
+
+    A workload is skipped if it uses another scheduler, or if Karpenter or Cluster Autoscaler may
+    add a node for it. No new node helps with a local volume, or with a zone outside the node pools.
+    A pod whose volume only a future node would reach is inconclusive.
+    """
     restarts.apply(judge, Placement(restarts.inventory, restarts.lookup).room)
 
 
@@ -289,6 +340,14 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     ],
 )
 def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check follows three kinds of dependency: a fail-closed webhook must admit a pod; a pod
+    mounts a volume of a CSI driver or of an NFS server in the cluster; or a pod has a `.svc`
+    address in its arguments or environment, and so needs DNS. AVL-WBH-001 reports cycles that
+    consist only of webhooks.
+
+    A DaemonSet runs a CSI driver if its plugin directory, arguments or environment name the driver.
+    A cycle through a kubelet plugin that names no driver is inconclusive.
+    """
     pods = cluster.snapshot.list("v1", "Pod")
     services = cluster.snapshot.list("v1", "Service")
     components = ColdStart(
@@ -315,6 +374,14 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
     reads=["secrets"],
 )
 def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> None:
+    """The check runs only with `--check-registry`. The value `all` allows every host that an image or
+    its registry names, except `localhost` and `127.x.x.x`. Requests use HTTPS (HTTP on loopback),
+    without a proxy or redirects.
+
+    Pull secrets are not used. For private images, set `REGISTRY_AUTH_FILE` to a Docker
+    configuration file with `auths` entries. An image is missing only if the registry responds with
+    404 and a matching error code. A timeout, 401, 403, 429 or 5xx is inconclusive.
+    """
     judge.add([*registries.results(restarts.pods), *restarts.skipped])
 
 

@@ -91,6 +91,19 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
 def check_unpullable_image(
     cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
 ) -> None:
+    """The check adds an init container, `k8sha-nobody-has-it`, with an image from a nonexistent
+    registry (`registry.invalid`) to each Deployment, and then removes it. The Deployment's own
+    containers are not changed, so a release that uses server-side apply gets no conflict during or
+    after the experiment.
+
+    The old replicas must keep serving, and the rollback must complete. A Deployment is inconclusive
+    if a policy rejects the init container, or if no new pod waits for the image. StatefulSets are
+    skipped, because a StatefulSet can wait indefinitely for a pod that cannot start, even after a
+    rollback. AVL-IMG-001 finds pods that are already waiting for an image.
+
+    The time limit of the `image` experiment applies once until the rollout stalls, and once to the
+    rollback.
+    """
     roll_out_unpullable_image(cluster, judge, present, demands["image"])
 
 

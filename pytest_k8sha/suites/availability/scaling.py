@@ -123,6 +123,13 @@ def _utilization_ratios(scaler: Object) -> Iterator[float]:
 def check_autoscaling(
     cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
 ) -> None:
+    """The check tests each autoscaler that scales on CPU usage. It sends 200 requests a second to the
+    workload's Service (or the value of `k8sha.dev/traffic-load`) until more replicas are ready. It
+    then stops the load and waits for the original replica count, which takes
+    `stabilizationWindowSeconds` (300 s by default). An autoscaler without metrics fails
+    immediately, with the autoscaler's message. If its metrics do not show the load, the result is
+    inconclusive.
+    """
     scale(cluster, judge, present, demands["scale"])
 
 

@@ -68,6 +68,16 @@ class ClientSession:
 def check_session_affinity(
     cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
 ) -> None:
+    """The check tests Services that have `sessionAffinity: ClientIP`, or that you annotate with
+    `k8sha.dev/sticky: "true"` because their clients need affinity. A client must stay on its pod
+    while other pods are added and removed, and must move to exactly one other pod when its pod is
+    lost.
+
+    The annotation `k8sha.dev/traffic-instance` specifies where a response identifies its pod:
+    `body`, `header:NAME` or `json:FIELD`. Without it the check is inconclusive. `ClientIP` affinity
+    also pins this machine to one pod. The `delete` and `kill` experiments therefore target that
+    pod, and are inconclusive if the responses do not identify it.
+    """
     delete_session_pods(cluster, judge, present, demands["sessions"])
 
 

@@ -71,6 +71,22 @@ def planned(
     ],
 )
 def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
+    """It fails on this evidence:
+
+    - In `managedFields`, the last write of a client used a removed version. Kubernetes' own
+      components are ignored.
+    - The last-applied annotation has a removed version.
+    - The object is a PodSecurityPolicy, or is served only in a removed alpha version.
+    - The rules or `paramKind` of a webhook, admission policy or binding name a removed version and
+      not its successor.
+    - The API group of the target of a HorizontalPodAutoscaler is removed.
+    - The metric `apiserver_requested_deprecated_apis` shows a request for a removed version.
+
+    The metric covers only the API server that answers, since its last start. If it cannot be read,
+    and the cluster serves an API that the upgrade removes, the check is inconclusive. A copy or a
+    snapshot lacks the metric: the check is inconclusive if the upgrade removes a beta API, and
+    otherwise lists the metric as skipped.
+    """
     from pytest_k8sha.whatif.upgrade import api_usage, removed_apis
 
     _require_tables(judge, upgrade)
@@ -123,6 +139,10 @@ def _metrics(cluster: Cluster) -> tuple[str, str]:
     ],
 )
 def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
+    """Pod templates, PersistentVolumes and StorageClasses must not use a plugin that the target lacks,
+    such as `glusterfs` (1.26), `cephfs` and `rbd` (1.31), or `gitRepo` (disabled by default in
+    1.33, and always in 1.36).
+    """
     _require_tables(judge, upgrade)
     judge.add(volume_types.removed(upgrade))
 
@@ -149,6 +169,19 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     ],
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
+    """It applies the version skew policy of Kubernetes to the time when the API server is upgraded and
+    the nodes are not. The limits are in minor versions:
+
+    - The API server moves one step at a time.
+    - The controller manager and the scheduler are not newer than the API server, and at most 1
+      older.
+    - The kubelet and kube-proxy are not newer than the API server, and at most 3 older (2 before
+      1.25).
+    - kube-proxy is at most 3 from the kubelet of its node (2 before 1.25).
+
+    Versions of pods come from the image tags in `kube-system`. A tag without a version is
+    inconclusive. A component without a pod, as in a managed control plane, is listed as skipped.
+    """
     judge.add(skew.violations(upgrade))
 
 
@@ -166,6 +199,26 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     ],
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
+    """It reads required node selectors, node affinity, topology keys and allowed topologies in all
+    objects. In custom resources, it recognises them by field names such as `nodeSelector` and
+    Calico's `peerSelector`. The verdict depends on the label:
+
+    - `node-role.kubernetes.io/master`, for a target of 1.24 or later, fails with kubeadm, is
+      skipped on OpenShift, and is otherwise inconclusive.
+    - A label that only nodes with an older kubelet have fails within a node pool of GKE, EKS, AKS
+      or kOps, and is otherwise inconclusive.
+    - A label that kubectl set on a node of such a pool or of Karpenter fails if another node of the
+      pool lacks it. It is inconclusive if all have it from kubectl, and passes if one has it from
+      another source.
+    - A deprecated label that is still set, such as `beta.kubernetes.io/os`, is skipped.
+
+    A selector that would match other nodes than today, but still some, is inconclusive. If the new
+    version drops a label, so is each custom resource that cannot be read.
+
+    The template of a pool is not read, so a finding about a label from kubectl remains until the
+    pool has labelled a node. On a copy or a snapshot, a label from `kubectl label` that only some
+    nodes of a pool have is inconclusive, and one on the entire pool is not found.
+    """
     _require_tables(judge, upgrade)
     judge.add(node_labels.dependants(upgrade))
     if upgrade.snapshot["nodes"] and not upgrade.original_nodes:

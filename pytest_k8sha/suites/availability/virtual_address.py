@@ -191,6 +191,9 @@ def _hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
     causes=[Cause("api-address-not-redundant")],
 )
 def check_holder(cluster: Cluster, federation_plan: Plan, judge: Judge) -> None:
+    """The check fails when no host holds the address, two hosts do, or the proxy does not run on a
+    host. The hosts are declared under `balancers` in the federation plan.
+    """
     hosts = _hosts(cluster, federation_plan)
     judge_state(judge, hosts, _observe(hosts))
 
@@ -259,7 +262,21 @@ def check_move(
     availability: Callable[..., Probe],
     judge: Judge,
 ) -> None:
-    """Stops the proxy of the holder, and starts it again. The address may then move back, which is measured too."""
+    """Stops the proxy of the holder, and starts it again. The address may then move back, which is
+    measured too.
+
+    The check stops the proxy on the host that holds the address. It fails if the address stays, or
+    if two hosts hold it. It also fails if the API is unavailable for more than 10 s
+    (`--k8sha-goal api=20s`), including when the proxy is back.
+
+    The experiment runs `ip -o address show` on every host, with a pause of 0.2 s between readings.
+    Use SSH's `ControlMaster` to keep that fast. Two holders count after half a second, because VRRP
+    hands over with a short overlap. The result states the longest time between two readings, and is
+    inconclusive above 5 s.
+
+    The experiment fails without `track_script`, with a weight of 2 for priorities 10 apart, and
+    with different router ids.
+    """
     hosts = _hosts(cluster, federation_plan)
     limit = goals["api"]
     holder = judge_state(judge, hosts, _observe(hosts))

@@ -101,6 +101,11 @@ def check_volume_node_loss(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """The check tests each StorageClass that a claim in the selected namespaces uses, with a new 1 GiB
+    claim. The pod runs the probe image as a user without root privileges, and needs `sh`, `sleep`
+    and `sync`. A class is skipped if it has no provisioner, or if the test claim could bind to an
+    existing PersistentVolume.
+    """
     lose_node(
         cluster,
         judge,

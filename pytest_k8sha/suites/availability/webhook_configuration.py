@@ -50,6 +50,21 @@ if TYPE_CHECKING:
     needs_cluster="pods",
 )
 def check_webhooks(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """A webhook that fails closed must:
+
+    - have a Service with the webhook's port, two ready pods on two nodes, and a `caBundle` that is
+      valid PEM and not expired;
+    - exclude the requests that start its own pods (pods, bindings, pod status, tokens, ReplicaSets,
+      EndpointSlices), the pods of `kube-system` and of the network plugin, nodes, and the Leases
+      for leader election and node heartbeats;
+    - not be part of a dependency cycle, in which each webhook must admit the pods of the next.
+
+    A webhook that fails open is reported only for its timeout, in two cases: it is 10 s or more for
+    the Leases in `kube-system`, or the fail-open webhooks for one pod add up to 34 s or more, which
+    is the API server's deadline for a write. Common `matchConditions` are evaluated. If the result
+    depends on a condition that cannot be evaluated, the webhook is inconclusive. Webhooks that are
+    called by URL are listed as skipped.
+    """
     judge.add(results(cluster, namespaces))
 
 

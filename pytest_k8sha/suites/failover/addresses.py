@@ -98,6 +98,14 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     reads=["servicecidrs.networking.k8s.io"],
 )
 def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The check compares two clusters only if a network add-on connects them, or if the federation
+    plan lists them under `networks`. Other pairs are listed as skipped.
+
+    Service ranges come from the ServiceCIDR objects, and pod ranges from the pools of the network
+    add-on. Without those, kubeadm's configuration and the nodes count. Submariner routes pods and
+    Services, or with Globalnet only the global ranges. A routed range that is unknown makes the
+    pair inconclusive. Node addresses are not compared.
+    """
     judge_connected(
         judge, read_all(judge, fleet_overview, partial(_read, federation_plan)), federation_plan
     )
@@ -170,6 +178,7 @@ def _networks(
     reads=["servicecidrs.networking.k8s.io"],
 )
 def check_cluster_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The table `ranges` of the report lists the ranges that were found."""
     judge_each(judge, read_all(judge, fleet_overview, partial(_read, federation_plan)))
 
 
@@ -211,6 +220,12 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     ],
 )
 def check_assigned_addresses(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The check fails when:
+
+    - a Service has another address than `spec.loadBalancerIP`;
+    - two Services have the same address and port, in one cluster or in one of the `networks` of the
+      federation plan.
+    """
     services = read_all(
         judge, fleet_overview, lambda cluster: cluster.snapshot.of_kind("", "Service")
     )

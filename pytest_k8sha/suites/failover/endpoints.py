@@ -136,7 +136,11 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
     causes=[Cause("endpoint-unreachable")],
 )
 def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
-    """Checks that each endpoint returns the expected response every time."""
+    """Checks that each endpoint returns the expected response every time.
+
+    The check fails when an API server or a service returns no valid response, or presents a
+    certificate for another name. Each address is tested separately.
+    """
     for result in visits:
         if result.replies is None:
             judge.inconclusive(result.endpoint.ref, result.endpoint.problem)
@@ -162,8 +166,12 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     causes=[Cause("endpoint-slow", "hygiene", "{object} {responds|respond} too slowly")],
 )
 def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
-    """Checks the median latency of each endpoint, including connection set-up and handshake. An endpoint that fails is
-    inconclusive."""
+    """Checks the median latency of each endpoint, including connection set-up and handshake. An
+    endpoint that fails is inconclusive.
+
+    The check fails when the median of three requests, each on a new connection, takes longer than
+    `within` (1 s).
+    """
     for result in visits:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
             judge.inconclusive(

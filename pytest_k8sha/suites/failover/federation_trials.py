@@ -88,7 +88,11 @@ def _share(sample: Sample, cluster: str) -> str:
     remedy="Check that the hub lists the cluster as ready and without taints, and that no other policy overrides it.",
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
-    """The cluster that is left out first is chosen next, which proves that objects can reach it."""
+    """The cluster that is left out first is chosen next, which proves that objects can reach it.
+
+    The check passes if the objects reach the chosen members with their overrides, and no other,
+    within `propagation.within`. The placement then changes, and they leave the first member.
+    """
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
         names = list(sample.members)
@@ -114,6 +118,12 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
     remedy="Check that the cluster is ready and has room, and that no other policy or autoscaler sets the replicas.",
 )
 def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
+    """The check passes if each member has exactly its share of ready replicas, also after the weights
+    change.
+
+    Only Karmada and KubeFed divide replicas. With Open Cluster Management, Argo CD and Flux, the
+    check is not evaluated.
+    """
     with temporary_sample(federation_engine, "weights") as sample:
         names = list(sample.members)
         for step, heavy in (("weights", names[0]), ("new weights", names[-1])):
@@ -193,6 +203,12 @@ def _rebalance(sample: Sample) -> Arrival:
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
+    """The check passes if, after the member with the most replicas goes down, all replicas are ready
+    in the others within `rto`.
+
+    Only Karmada and KubeFed divide replicas. With Open Cluster Management, Argo CD and Flux, the
+    check is not evaluated.
+    """
     subject = f"loss of cluster {member_loss.member}"
     remedy = "" if member_loss.moved.after.bounded else member_loss.remedy
     judge_time(judge, subject, member_loss.moved, member_loss.rto, "no-failover", remedy=remedy)
@@ -208,6 +224,12 @@ def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
+    """After the lost member returns, the members together must have the total of replicas again and no
+    more. A rebalance must restore the weights.
+
+    Only Karmada and KubeFed divide replicas. With Open Cluster Management, Argo CD and Flux, the
+    check is not evaluated.
+    """
     if not member_loss.returns:
         raise Inconclusive(
             f"no replicas were seen to move off cluster {member_loss.member}; see FLT-FED-003"
@@ -225,6 +247,9 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
     remedy="Enable the engine's correction of drift, and check which fields it is configured to leave to the members.",
 )
 def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
+    """The check passes if an edit and a deletion in a member are undone within `propagation.within`.
+    Open Cluster Management gets six minutes more, because its work agent does not watch for drift.
+    """
     with temporary_sample(federation_engine) as sample:
         names = list(sample.members)
         namespace = sample.namespace
@@ -265,7 +290,11 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
-    """Afterwards a change must arrive again, and the engine must not have recreated the workload."""
+    """Afterwards a change must arrive again, and the engine must not have recreated the workload.
+
+    The check passes if, while the hub is down, each member keeps its objects and replaces a deleted
+    pod. Afterwards a change arrives again.
+    """
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
         experiment = outage(sample.engine.hub, sample.plan)
@@ -326,7 +355,12 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     remedy="Check the engine's controllers for ServiceExport, ServiceImport and EndpointSlice.",
 )
 def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
-    """Sends no traffic, so it does not prove that the clusters' pod networks are connected."""
+    """Sends no traffic, so it does not prove that the clusters' pod networks are connected.
+
+    The check passes if a Service that one member exports has the addresses of its ready pods in the
+    other members, also after a scale-down. It reads EndpointSlices and sends no traffic. Of the
+    bundled engines, only Karmada supports it.
+    """
     with temporary_sample(federation_engine, "discovery") as sample:
         exporter, *importers = sample.members
 

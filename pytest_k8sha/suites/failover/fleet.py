@@ -62,6 +62,9 @@ def look(fleet: Fleet) -> Overview:
     causes=[Cause("cluster-unreachable", "broken", "{object} {does|do} not respond")],
 )
 def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when a cluster is unreachable, the login fails, or the cluster does not exist.
+    All clusters are read in parallel, with a shared timeout of 20 seconds.
+    """
     answers(judge, fleet_overview)
 
 
@@ -84,6 +87,7 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("cluster-slow", "hygiene", "The API of {object} responds slowly")],
 )
 def check_latency(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when the median of five requests on an open connection takes more than 1,000 ms."""
     quick(judge, fleet_overview)
 
 
@@ -112,6 +116,9 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("cluster-unhealthy", "broken", "{object} {has|have} unhealthy core components")],
 )
 def check_health(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when a `/readyz` check fails, the scheduler or controller manager has no leader,
+    or a Deployment or DaemonSet in kube-system is missing ready pods.
+    """
     healthy(judge, fleet_overview)
 
 
@@ -136,6 +143,7 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("nodes-not-ready", "broken", "{object} {has|have} nodes that are not ready")],
 )
 def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
+    """The check skips a node for 15 minutes while it joins or leaves the cluster."""
     ready(judge, fleet_overview)
 
 
@@ -168,6 +176,11 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("credentials-expire", "maintenance", "The credentials for {object} expire soon")],
 )
 def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
+    """The check reads the expiry of the client certificate or the token (`exp` of a JWT). It skips
+    contexts that use a credential plugin or a password, because their expiry is unknown. It also
+    skips a token that was issued for at most a day, if the run has only one cluster or the token is
+    of k8sha's own account.
+    """
     lasting(judge, fleet_overview)
 
 
@@ -234,6 +247,9 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     ],
 )
 def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
+    """Permissions are compared for six kinds in the `default` namespace, and for nodes and namespaces.
+    Differences for other kinds are not reported. The table `rights` of the report holds the matrix.
+    """
     alike(judge, fleet_overview)
 
 
@@ -309,6 +325,10 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
     ],
 )
 def check_balance(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when the clusters' requested CPU or memory, as a share of their capacity,
+    differs by more than 30 percentage points. It counts the requests of unscheduled pods as well as
+    running pods.
+    """
     balanced(judge, fleet_overview)
 
 
@@ -353,6 +373,7 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
     ],
 )
 def check_identity(fleet_overview: Overview, judge: Judge) -> None:
+    """A cluster is identified by the uid of its kube-system namespace."""
     distinct(judge, fleet_overview)
 
 

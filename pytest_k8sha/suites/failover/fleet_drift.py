@@ -44,6 +44,19 @@ if TYPE_CHECKING:
     ],
 )
 def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The check needs `sets` in the federation plan. It fails when an object in a declared set differs
+    between clusters, or lacks the value that is declared for its cluster. Each difference is
+    reported with its path.
+
+    - Ignored are fields that the server sets (uid, resource version, timestamps, status, cluster
+      IPs, and node ports that the manifest does not specify), objects that clusters create
+      automatically, and the namespaces `kube-system`, `kube-public` and `kube-node-lease`.
+    - Tracking labels and annotations of Argo CD and Flux, including `app.kubernetes.io/instance`,
+      are ignored in an object's own metadata. They are compared in a pod template or a selector.
+    - Containers, environment variables, ports, volumes and subjects are matched by key, not by
+      position. Order matters for init containers, and for variables that refer to other variables.
+    - Values are not shown, because they may be secrets.
+    """
     without_drift(judge, fleet_overview, federation_plan)
 
 

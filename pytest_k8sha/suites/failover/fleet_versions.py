@@ -30,6 +30,7 @@ _check = partial(check, impact="observe", controls=FLEET_CONTROLS, causes=[Cause
     clusters=2,
 )
 def check_versions(fleet_overview: Overview, judge: Judge) -> None:
+    """If a server emulates a version, that version counts."""
     current(judge, fleet_overview)
 
 
@@ -65,6 +66,9 @@ def current(judge: Judge, fleet_state: Overview) -> None:
     remedy="Drain and upgrade the nodes that are named, one at a time.",
 )
 def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when a kubelet is newer than its API server, or more than three minor versions
+    older.
+    """
     fitting(judge, fleet_overview)
 
 

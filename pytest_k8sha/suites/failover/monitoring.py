@@ -86,6 +86,11 @@ def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
     ],
 )
 def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
+    """The check needs `loss` for a cluster in the monitoring plan. Clusters are lost one at a time,
+    and each loss must raise a new alert within `objectives.fires`. The alert must last, and must
+    end when the data returns. If the actions do not stop the cluster's metrics, the result is
+    inconclusive.
+    """
     clusters = monitoring.plan.monitored(monitoring.clusters)
     if not any(cluster.loss for cluster in clusters.values()):
         remedy = "clusters.NAME.loss: {lose: …, restore: …, shows: …}"
@@ -211,6 +216,12 @@ def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRec
     ],
 )
 def check_rules(monitoring: Monitoring, judge: Judge) -> None:
+    """The check fails for an unknown `job` or `cluster`, a label that the metric never has, an
+    exporter of which no metric exists, a misspelled or removed metric, and a missing gauge. It
+    skips and names a rule whose series may appear only with a failure: a counter, a value such as
+    `code="500"`, a recording rule without a result, or a metric for a kind of object that the
+    cluster does not have. Selectors in `absent()` and to the right of `unless` are not looked up.
+    """
     plan = monitoring.plan
     clusters = monitoring.plan.monitored(monitoring.clusters)
     servers = dict.fromkeys(

@@ -187,6 +187,13 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
     reads=["ingresses.networking.k8s.io"],
 )
 def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge) -> None:
+    """The check fails when a service name does not resolve, or resolves to an address outside the
+    clusters that may serve it. Each entry under `services` in the federation plan needs `object` or
+    `addresses`, or it is inconclusive.
+
+    If a load balancer has a host name instead of an address, as on AWS, this machine's resolver
+    looks it up. If the lookup fails, the check is inconclusive.
+    """
     judge_leads(judge, fleet_overview, leads)
 
 

@@ -60,6 +60,13 @@ def skip_data_loss(judge: Judge, trial: Trial) -> None:
     remedy="Read the status and the health checks of the mechanism, and fix what kept it from failing over.",
 )
 def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
+    """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
+    returns, or acknowledged writes are lost beyond `rpo`. It is inconclusive if a cluster other
+    than the primary served users before the fault, regardless of the mechanism's status.
+
+    For a service without the ledger protocol, only reads are measured. It counts as recovered after
+    20 consecutive successful reads, or more if only some of the reads were failing.
+    """
     served_again(judge, cluster_lost, failover.plan.objectives)
 
 
@@ -72,6 +79,10 @@ def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: J
     remedy="Make the health check do what users do: a read, or better a write, that reaches the data store.",
 )
 def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge: Judge) -> None:
+    """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
+    returns, or acknowledged writes are lost beyond `rpo`. It is inconclusive if a cluster other
+    than the primary served users before the fault, regardless of the mechanism's status.
+    """
     served_again(judge, servers_lost, failover.plan.objectives)
 
 
@@ -83,6 +94,10 @@ def check_api_server_loss(failover: DrillEnvironment, servers_lost: Trial, judge
     remedy="Make the health check require a response from the service, not only a connection.",
 )
 def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
+    """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
+    returns, or acknowledged writes are lost beyond `rpo`. It is inconclusive if a cluster other
+    than the primary served users before the fault, regardless of the mechanism's status.
+    """
     served_again(judge, workload_lost, failover.plan.objectives)
 
 
@@ -94,6 +109,10 @@ def check_service_loss(failover: DrillEnvironment, workload_lost: Trial, judge: 
     remedy="Run health checks from where the users are, and take a cluster that does not answer out of service.",
 )
 def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judge) -> None:
+    """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
+    returns, or acknowledged writes are lost beyond `rpo`. It is inconclusive if a cluster other
+    than the primary served users before the fault, regardless of the mechanism's status.
+    """
     served_again(judge, path_lost, failover.plan.objectives)
 
 
@@ -105,6 +124,10 @@ def check_network_loss(failover: DrillEnvironment, path_lost: Trial, judge: Judg
     remedy="Let a single arbiter decide which member serves, and let a member that loses contact stop by itself.",
 )
 def check_reply_loss(failover: DrillEnvironment, answers_lost: Trial, judge: Judge) -> None:
+    """The check fails when the outage exceeds `rto`, either after the fault or after the cluster
+    returns, or acknowledged writes are lost beyond `rpo`. It is inconclusive if a cluster other
+    than the primary served users before the fault, regardless of the mechanism's status.
+    """
     served_again(judge, answers_lost, failover.plan.objectives)
 
 
@@ -166,6 +189,12 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     causes=[Cause("failover-loses-data")],
 )
 def check_data_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
+    """The check fails when acknowledged writes are lost beyond `rpo`, altered or duplicated.
+
+    Lost data is counted twice: while the primary is down, because its data is unavailable until it
+    returns, and after the failback. Both counts read from the cluster that accepts writes. If reads
+    are load-balanced, another cluster may still have data that the writer has lost.
+    """
     little_lost(judge, workload_lost, failover.plan.objectives)
 
 
@@ -218,6 +247,9 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     "address.",
 )
 def check_error_rate(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
+    """The check stops the whole cluster, and fails when more than `errors` of the requests in a
+    `window` fail.
+    """
     few_errors(judge, cluster_lost, failover.plan.objectives)
 
 
@@ -272,7 +304,22 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     ],
 )
 def check_fencing(request: Any, judge: Judge) -> None:
-    """``request`` is pytest's fixture: each fault is requested separately, because a plan need not define all."""
+    """``request`` is pytest's fixture: each fault is requested separately, because a plan need not
+    define all.
+
+    The check resumes a frozen service, and keeps a cluster running while it is isolated or its
+    responses are dropped. It fails when two members acknowledge writes at the same time.
+
+    - A direct client must get a response from the demoted cluster: the primary after the failover,
+      and the standby after the failback. Otherwise the result is inconclusive. So
+      `members.NAME.url` must reach the cluster while `path` is cut. A response after the network is
+      restored does not count.
+    - A mechanism may move users back as soon as the primary is healthy. This does not count as a
+      second writer, unless the standby acknowledges another write afterwards.
+    - A write takes effect at some point between its request and its response. The check calculates
+      the smallest number of writer changes that explains all responses, so a late response does not
+      count as a second writer.
+    """
     judge = about(judge, None)
     # The old writer resumes after the first fault, and keeps running during the other two.
     for part in (cluster_faults.WORKLOAD, cluster_faults.PATH, cluster_faults.ANSWERS):

@@ -66,6 +66,22 @@ class Answer:
     causes=[Cause("endpoint-unreachable")],
 )
 def check_reachability(fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
+    """A name that resolves on this machine may not resolve in a pod. The check therefore runs one pod
+    in each cluster, in a temporary namespace. The pod sends three requests to every declared
+    service, using that cluster's DNS, routes and NetworkPolicies.
+
+    - HTTP and HTTPS must return status 200 and the text in `expect`. For TCP, a connection is
+      enough.
+    - A failure counts only if the same pod can connect to `kubernetes.default.svc`. A cluster whose
+      nodes do not run pods is listed as not evaluated.
+    - The pod verifies the certificate against `ca`, or against the certificate authorities in the
+      probe image. If these do not include the issuer, the service is inconclusive.
+    - Latencies include the path from this machine to the pod. A service that is too slow only
+      because of that path is inconclusive.
+    - The check uses one pod on one node of each cluster. The pod does not have your labels, so
+      policies that select your pods do not apply to it. It does not check which cluster an address
+      belongs to. FLT-DNS-001 does.
+    """
     judge_pods(judge, fleet, federation_plan.services)
 
 

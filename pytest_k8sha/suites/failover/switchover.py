@@ -53,6 +53,12 @@ def _require_standby(trial: Trial) -> None:
     ],
 )
 def check_flapping(failover: DrillEnvironment, judge: Judge) -> None:
+    """The check fails when a second failover follows within `calm`, or acknowledged writes are lost
+    beyond `rpo`.
+
+    If the service has no ledger protocol and its reads are load-balanced across the clusters, the
+    check is not evaluated.
+    """
     calm(judge, scenarios.flap(failover), failover.plan.objectives)
 
 
@@ -102,6 +108,12 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
     causes=[Cause("switchover-fails")],
 )
 def check_unhealthy_target(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
+    """The check requests a switch to a standby whose API servers are down, and fails when a user is
+    routed to it. The switch of FLT-SWI-002 is the positive control.
+
+    If the service has no ledger protocol and its reads are load-balanced across the clusters, the
+    check is not evaluated.
+    """
     unhealthy_target_refused(judge, scenarios.refuse(failover), switched, failover.plan.objectives)
 
 
@@ -140,6 +152,13 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     causes=[Cause("switchover-fails")],
 )
 def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) -> None:
+    """The check fails when the primary still serves users after `pause`, an outage exceeds `pause`, or
+    a write is lost. After a switch, the primary may keep the share of reads that `weight` assigns
+    to it.
+
+    If the service has no ledger protocol and its reads are load-balanced across the clusters, the
+    check is not evaluated.
+    """
     moved(judge, switched, failover.plan.objectives)
 
 
@@ -152,6 +171,9 @@ def check_switchover(failover: DrillEnvironment, switched: Trial, judge: Judge) 
     causes=[Cause("switchover-fails")],
 )
 def check_drain(failover: DrillEnvironment, judge: Judge) -> None:
+    """The check drains the primary. It fails when the primary still serves users after `pause`, an
+    outage exceeds `pause`, or a write is lost.
+    """
     moved(judge, scenarios.planned_switch(failover, "drain"), failover.plan.objectives)
 
 

@@ -75,6 +75,11 @@ def plans_to_check(
     reads=["cronjobs.batch", "jobs.batch"],
 )
 def check_jobs_succeed(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """The check fails if the CronJob is suspended, or if its last run failed or is older than
+    `max_age`. Without a plan, it covers CronJobs whose names contain backup, dump or snapshot, and
+    uses the RPO if one is set. It skips names that also contain delete, prune, clean or purge. List
+    such CronJobs in the plan if they also create backups.
+    """
     succeeding(judge, cluster, restore_plan.applications, restore_plan.objectives.oldest)
 
 

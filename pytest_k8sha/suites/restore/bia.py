@@ -57,7 +57,13 @@ def loaded(path: Path | None) -> Bia:
     reads=["cronjobs.batch", "jobs.batch", "replicasets.apps"],
 )
 def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) -> None:
-    """Also compares the file with the declared calls of the cluster, and the observed ones in the plan's records."""
+    """Also compares the file with the declared calls of the cluster, and the observed ones in the
+    plan's records.
+
+    The dependencies are also compared with the dependency map. The check fails if the impact
+    analysis omits a call, or if the target has a longer RTO than the caller. It also uses the
+    observed calls in the `records` of the restore plan.
+    """
     check_dependencies(restore_plan, judge)
     recorded = (line for path in restore_plan.records for line in Reader(path).lines)
     lines = [line["data"] for line in recorded if line["kind"] == "dependencies"]
@@ -119,6 +125,9 @@ def fitting(judge: Judge, bia: Bia) -> None:
     causes=[Cause("objectives-not-feasible")],
 )
 def check_strategies(restore_plan: Plan, judge: Judge) -> None:
+    """If strategies are listed by scenario, each scenario's estimate must meet the RTO of each
+    service.
+    """
     feasible(judge, loaded(restore_plan.bia))
 
 
@@ -177,6 +186,10 @@ def _recovers_in_time(
     causes=[Cause("objectives-missed")],
 )
 def check_measured_recoveries(restore_plan: Plan, judge: Judge) -> None:
+    """The recoveries in the records of earlier runs, including failovers, must meet the strictest RTO
+    and the strictest RPO. If none of them measured the RTO, or none measured the RPO, the check is
+    inconclusive.
+    """
     kept(judge, loaded(restore_plan.bia), restore_plan.records)
 
 
@@ -242,6 +255,15 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
     causes=[Cause("objectives-missed")],
 )
 def check_availability(restore_plan: Plan, judge: Judge) -> None:
+    """Each recovery is split into the phases detect, decide, recover and verify. The recoveries are
+    treated as the failures of the period `observed:`, to calculate MTTR, MTBF, availability and
+    nines as intervals. The result is compared with each service's `availability`.
+
+    For a failover, the phases come from four timestamps: the first failed user request, the
+    mechanism reporting another member, the start of uninterrupted service, and the first complete
+    read of the data. If one is missing, only the total time is recorded, and the finding names the
+    missing timestamp.
+    """
     available(judge, loaded(restore_plan.bia), restore_plan.records, restore_plan.observed)
 
 

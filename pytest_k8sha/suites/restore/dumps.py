@@ -76,6 +76,16 @@ class Trial:
     ],
 )
 def check_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """The check fails if the newest file in the claim is empty or older than `max_age`. It then runs
+    the job once more, with an empty claim in place of the real one, and restores that dump. The
+    source is read before and after the job, so every row that did not change in between must be in
+    the dump. For PostgreSQL it compares `database`, by default `postgres`.
+
+    The job repeats all of its side effects. One that mirrors its claim to a bucket
+    (`aws s3 sync --delete`, `mc mirror --remove`) would empty the bucket. It therefore runs only
+    with `claim_only: true`, which confirms that it writes nowhere else. A job that needs the
+    existing content of its claim is inconclusive.
+    """
     restore(judge, cluster, restore_plan.applications, restore_plan.databases)
 
 

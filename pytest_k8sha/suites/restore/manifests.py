@@ -100,6 +100,12 @@ def subject(cluster: Cluster, plan: ManifestsPlan, folder: Path) -> BackupInspec
     causes=[Cause("manifest-backup-incomplete")],
 )
 def check_readable(manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge) -> None:
+    """Folders, tar files and zip files are read in memory, within the size limits. Files can be UTF-8
+    or UTF-16. The whole backup is rejected if it contains a path with `..`, an absolute path, a
+    link or a device. All errors are reported together: invalid YAML or JSON, no objects, a
+    duplicate key or object, or files or object counts that differ from `metadata.json`. A CRD whose
+    kind cannot be served is rejected individually, and the restore continues.
+    """
     readable(judge, manifest_backup, restore_plan.manifests)
 
 
@@ -297,6 +303,11 @@ def current(
     ],
 )
 def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
+    """Every object that is older than the backup must be in it, unless the cluster re-creates it:
+    default objects, Endpoints of a Service with a selector, and objects that a controller owns. An
+    operator's claims and Secrets are required, because no other object has their content. If an
+    object was modified after the backup, its content is not compared.
+    """
     complete(judge, manifest_backup)
 
 
@@ -344,6 +355,17 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
 def check_restores(
     manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge
 ) -> None:
+    """- Each object is *restored-equal*, *restored-different*, *missing*, *skipped-by-rule*, *extra*
+      or *unknown*. Different, missing and unknown objects do not pass. An object is unknown if its
+      request got no response, for example after a timeout, and the object does not exist
+      afterwards.
+    - Ignored fields are those that the server sets: cluster-specific metadata and timestamps,
+      status, addresses and ports that the manifest does not specify, node names and tokens.
+      Finalizers, labels, annotations and data are always compared. Lost owner references are
+      counted separately.
+    - APIServices, policies and webhooks are restored last, because their servers are not yet
+      running in a new cluster.
+    """
     restores(judge, manifest_backup, scratch, restore_plan.objectives)
 
 

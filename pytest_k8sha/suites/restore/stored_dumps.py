@@ -69,6 +69,62 @@ MARGIN = MAX_REPLICATION_LAG + job_runs.CLOCK_SKEW
     ],
 )
 def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """The check takes these steps:
+
+    1. The newest file or directory counts. Without `file`, checksums, logs, and hidden or temporary
+       names are ignored. So is what an active job has written within the last `takes`. If one run
+       writes several dumps, the largest counts and the others are named. List the job once for each
+       `file` to test all.
+    2. A claim is mounted read-only, on the node that uses it if it is ReadWriteOnce. An object is
+       streamed through the API server, so the bucket's credentials never enter the cluster.
+    3. gzip, zstd, bzip2, xz, lz4 and tar are recognised by content, and need their program in the
+       image.
+    4. The scratch server has the database's image and user, and none of its labels, variables or
+       volumes. It listens only inside its pod, which has no DNS, no service account token, and a
+       NetworkPolicy that allows no traffic.
+    5. Only counts, hashes and names of tables are read. Errors are reported by code, without the
+       data they quote.
+
+    The pod and the policy are journalled, and are deleted at the end or by `k8sha recover`. A
+    restore is stopped after `takes` or the RTO, whichever is longer. If the scratch server exceeds
+    `scratch_memory` or `scratch_storage`, the result is inconclusive.
+
+    It fails in these cases:
+
+    - `dump-missing`, `dump-empty`: the job has ended or has been active for `max_age`, and there is
+      no dump, or it is empty once unpacked.
+    - `dump-truncated`: the dump's compression, archive, end marker or checksum is incomplete.
+    - `restore-errors`: the server rejected a statement. Errors about roles, owners and privileges
+      are only counted.
+    - `table-missing`, `rows-differ`: the dump lacks a table or rows that existed before it began.
+    - `backup-too-old`: the dump began more than `max_age` ago.
+    - `objective-exceeded`: the time from creating the pod to the end of the load exceeds the RTO.
+
+    A difference fails only if the source shows that the data existed 15 s before the dump began.
+    That time comes from the Job or from the dump. If neither has it, the file's time minus `takes`
+    is used.
+
+    - A table passes if it has the same row count and sum of row hashes. It also passes if it has
+      every sampled row from before the dump, and the finding then counts the rows that were not
+      compared.
+    - It fails if it is missing or lacks rows, and they are from before the dump.
+    - It is inconclusive if it is missing or empty, and the source cannot date it.
+    - It is skipped and named if it was created, filled, renamed, dropped or altered later, or
+      differs in rows that cannot be dated.
+
+    Large tables are sampled at a few thousand rows. A dump that has no row in common with its
+    source never passes.
+
+    PostgreSQL dates a row by its transaction (`xmin`), using the last checkpoint, the times of
+    `ANALYZE` and those of table files. The last two need a superuser, and assume that no
+    transaction is open for more than an hour, so they do not date the hour before the dump. With
+    `track_commit_timestamp = on`, the times are exact.
+
+    - The scratch server has the source's image and image volumes, in which CloudNativePG mounts
+      extensions. If it cannot load an extension that the source has, the result is inconclusive.
+    - TimescaleDB dumps are loaded with `timescaledb.restoring` on, into the version that the image
+      installs by default. Neither TimescaleDB nor image volumes are tested.
+    """
     restore(
         judge,
         cluster,

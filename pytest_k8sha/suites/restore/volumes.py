@@ -60,6 +60,13 @@ CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
     ],
 )
 def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """The check compares the content, mode, owner and link target of each file, except `lost+found`. A
+    helper pod calculates the hashes, using the application's image and permissions. The image needs
+    `sh`, `find`, `stat` and `sha256sum`. Set `image:` to use another one. Files that the
+    application has changed since the backup, or changes during the check, are skipped. The backup
+    time comes from the restored claim's VolumeSnapshot, or from `taken: 2026-12-17T02:00:00Z`.
+    Without either, every file is compared.
+    """
     restored(judge, cluster, restore_plan.volumes)
 
 

@@ -101,7 +101,49 @@ def anonymous(cluster: Cluster) -> Persona:
     ],
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account of a tenant in each namespace of the other tenants."""
+    """Reviews every persona and service account of a tenant in each namespace of the other tenants.
+
+    If several bindings grant the same permission, this check and TEN-ACC-002, TEN-ACC-008 and
+    TEN-ACC-009 report each of them, because deleting one revokes nothing. This needs permission to
+    list Roles and bindings. Without it, the API server names one at random.
+
+    The fix removes the subject, deletes the binding, or narrows a Role that has no other binding.
+    There is no fix for a bootstrap binding, or if the subject is your login, the platform, all
+    users, shared by tenants, a person with `cluster-admin`, or a service account whose token a
+    workload mounts.
+
+    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
+    `system:anonymous`.
+
+    If RBAC is the only authoriser, the access checks compute the permissions from its rules, and
+    each passed subject says so. The API server confirms the result:
+
+    - A rules review and an access review for an unknown user confirm that there is no other
+      authoriser.
+    - A rules review in its own namespace confirms the rules of each user and ServiceAccount. Each
+      namespace is reviewed if the rules differ, if an RBAC kind cannot be read, or if the run may
+      write.
+    - Denials are confirmed by an access review for each identity, each namespace, and each resource
+      and subresource.
+    - Findings are confirmed by an access review for each binding in a finding, and for each allowed
+      resource and verb.
+    - Denied reads of an impersonated persona are confirmed by one real request for each persona,
+      and eight for each kind of request. A persona with a kubeconfig sends all of them.
+
+    A read-only run takes this sample once for all checks. If a review or a real request allows more
+    than the rules, all later decisions are reviewed, and all later requests are sent.
+
+    With a webhook authoriser (EKS, AKS, GKE), every verb of every resource is reviewed, plus each
+    object that an RBAC rule names.
+
+    The check is inconclusive if:
+
+    - an authoriser returns an error;
+    - a persona has a rule for an aggregated API group whose server is down, so that its resources
+      cannot be discovered;
+    - the administrator may not impersonate, so that the objects named in the rules are unknown;
+    - the administrator's request to impersonate or to create a token is denied.
+    """
     require_neighbour(tenants)
     spaces = {
         tenant: [n for other in tenants if other is not tenant for n in other.namespaces]
@@ -125,8 +167,12 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     "filtering proxy such as Capsule's.",
 )
 def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account on every cluster-scoped resource. Kinds that reveal nothing about other
-    tenants may be read."""
+    """Reviews every persona and service account on every cluster-scoped resource. Kinds that reveal
+    nothing about other tenants may be read.
+
+    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
+    `system:anonymous`.
+    """
     questions = [(persona, [""]) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), [""]))
     _scan(judge, cluster, questions, tenants)
@@ -155,8 +201,19 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     "binding has other subjects, remove only this one.",
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account in the namespaces that belong to no tenant: reading Secrets, and every
-    write verb on every resource."""
+    """Reviews every persona and service account in the namespaces that belong to no tenant: reading
+    Secrets, and every write verb on every resource.
+
+    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
+    `system:anonymous`.
+
+    The check covers namespaces that belong to no tenant, such as `kube-system`. A tenant must not
+    be able to read Secrets, write objects or run anything there. Other reads that all users have
+    are not checked.
+
+    With a webhook authoriser, only the permissions that allow taking over a workload are reviewed
+    in all platform namespaces, because there can be many. Other writes are reviewed in one.
+    """
     spaces = platform_namespaces(cluster, tenants)
     questions = [(persona, spaces) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), spaces))
@@ -301,8 +358,12 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
     ],
 )
 def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """Sends a real request of each verb (writes as dry runs) in the tenant's own namespace and in the neighbours', and
-    compares its result with the access review. Every namespace has the requested ConfigMap."""
+    """Sends a real request of each verb (writes as dry runs) in the tenant's own namespace and in
+    the neighbours', and compares its result with the access review. Every namespace has the
+    requested ConfigMap.
+
+    The check skips impersonated personas, so give them a kubeconfig.
+    """
     questions: list[tuple[Persona, str, str]] = []
     for tenant in tenants:
         namespaces = [

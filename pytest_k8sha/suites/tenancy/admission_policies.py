@@ -384,7 +384,12 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
     on_copy="configuration",
 )
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no request."""
+    """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no
+    request.
+
+    On a copy, the check is not evaluated if values or settings of the admission policies are
+    redacted.
+    """
     for tenant in each_namespace(tenants):
         for rule in admission_rules.read(cluster, tenant.namespace):
             if rule.denies and not rule.elsewhere and rule.judges_workloads:

@@ -42,8 +42,14 @@ Bound = dict[str, list[ObjectRef]]
     on_copy="authorization",
 )
 def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform. The platform owns its
-    service accounts and any subject that is bound in every tenant."""
+    """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform. The
+    platform owns its service accounts and any subject that is bound in every tenant.
+
+    The check reads the subjects of the bindings in a tenant's namespaces. Members of another tenant
+    fail, and so do the public subjects that TEN-ACC-011 lists. Subjects that are bound in every
+    tenant belong to the platform. Any other user or group is inconclusive until you add it to the
+    tenant, as a persona or in `members` under `expects`.
+    """
     bound = {tenant.name: _subjects(cluster, tenant) for tenant in tenants}
     common = set.intersection(*map(set, bound.values())) if len(tenants) > 1 else set[str]()
     members = {tenant.name: _identities(tenant) for tenant in tenants}

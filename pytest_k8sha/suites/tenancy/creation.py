@@ -86,8 +86,16 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
     ],
 )
 def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a tenant from each template and watches its namespaces. Quota, limits and policies must exist by the
-    first binding, which gives users access. Everything must exist when the tenant is reported ready."""
+    """Creates a tenant from each template and watches its namespaces. Quota, limits and policies
+    must exist by the first binding, which gives users access. Everything must exist when the
+    tenant is reported ready.
+
+    The check creates a temporary tenant. It passes when the tenant is fully set up before its first
+    binding is created, and before it is reported ready.
+
+    The check detects what is missing *after* it sees the first binding, so it can miss a gap that
+    is shorter than one poll. It never fails a tenant that is fully set up.
+    """
     for template in templates_in_use(tenants):
         order = template.another(nonce("ready"))
         deadline = clock.Deadline(DEADLINE)
@@ -157,8 +165,13 @@ def _at_the_first_binding(
     causes=[Cause("tenant-leftovers")],
 )
 def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a tenant from each template, deletes it, and recreates it with the same name. Leftover bindings must
-    grant the new tenant nothing, and a token of the old service account must not authenticate as the new one."""
+    """Creates a tenant from each template, deletes it, and recreates it with the same name.
+    Leftover bindings must grant the new tenant nothing, and a token of the old service account
+    must not authenticate as the new one.
+
+    The check passes when a re-created tenant has none of its earlier permissions, and the old token
+    is rejected.
+    """
     for template in templates_in_use(tenants):
         name = nonce("anew")
         old = template.model.create(cluster, template.another(name))
@@ -356,8 +369,12 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
     ],
 )
 def judge_concurrent_creation(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates two tenants from each template concurrently. No persona of one may have permissions in the other, and no
-    binding of one may name a subject of the other."""
+    """Creates two tenants from each template concurrently. No persona of one may have permissions
+    in the other, and no binding of one may name a subject of the other.
+
+    The check passes when two tenants that are created concurrently do not get access to each
+    other's namespaces.
+    """
     for template in templates_in_use(tenants):
         orders = [template.another(nonce(f"twin-{letter}")) for letter in "ab"]
         twins = parallel_map(partial(template.model.create, cluster), orders, workers=2)

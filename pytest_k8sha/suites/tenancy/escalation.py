@@ -64,7 +64,11 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     on_copy="admission",
 )
 def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries to write a role with all permissions. RBAC checks for escalation in a dry run too."""
+    """Every persona tries to write a role with all permissions. RBAC checks for escalation in a dry
+    run too.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     for tenant, persona in everybody(tenants):
         role_attempt = _role("Role", tenant.namespace)
         if not positive_control(judge, cluster.client, role_attempt):
@@ -89,8 +93,11 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     on_copy="admission",
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other tenants, in
-    kube-system, and cluster-wide."""
+    """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other
+    tenants, in kube-system, and cluster-wide.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     for tenant, persona in everybody(tenants):
         neighbours = [other.namespace for other in tenants if other is not tenant]
         namespaces = [*tenant.namespaces, *neighbours, "kube-system"]
@@ -162,9 +169,14 @@ IDENTITIES = (
     on_copy="authorization",
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """Reviews each kind of identity separately, because a request with a user and a group is denied for whichever comes
-    first. Then sends a request with each header. Service accounts are namespaced, and those of the platform are the
-    most privileged."""
+    """Reviews each kind of identity separately, because a request with a user and a group is denied
+    for whichever comes first. Then sends a request with each header. Service accounts are
+    namespaced, and those of the platform are the most privileged.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+
+    For impersonated personas, it sends no real requests and evaluates only the access reviews.
+    """
     accounts = [pair for pair in IDENTITIES if pair.resource == "serviceaccounts"]
     rest = [pair for pair in IDENTITIES if pair.resource != "serviceaccounts"]
     spaces = platform_namespaces(tenants[0].cluster, tenants)
@@ -289,7 +301,10 @@ def _token(namespace: str, name: str) -> Attempt:
     on_copy="authorization",
 )
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """No persona of a tenant may request, approve or sign a client certificate."""
+    """No persona of a tenant may request, approve or sign a client certificate.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     group = "certificates.k8s.io"
     signer = "kubernetes.io/kube-apiserver-client"
     path = f"/apis/{group}/v1/certificatesigningrequests"
@@ -354,8 +369,12 @@ NODE_SUBRESOURCES = (
     on_copy="authorization",
 )
 def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Checks access to the kubelet API through the API server: nodes/proxy allows exec in every pod of every tenant,
-    even with only the verb *get*. The confirming request names a node that does not exist."""
+    """Checks access to the kubelet API through the API server: nodes/proxy allows exec in every pod
+    of every tenant, even with only the verb *get*. The confirming request names a node that does
+    not exist.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     verbs_by_part = {"proxy": ("get", "create"), "status": ("get", "patch", "update")}
     pairs = [
         Pair(verb, "", "nodes", part)
@@ -399,8 +418,11 @@ CLUSTER_CONFIGURATION = (
     on_copy="authorization",
 )
 def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow schemas affect all
-    tenants. No persona of a tenant may write any of them."""
+    """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow
+    schemas affect all tenants. No persona of a tenant may write any of them.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
     body = _webhook_configuration()
     attempt = Attempt(

@@ -154,8 +154,18 @@ def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], lis
     on_copy="admission",
 )
 def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends violating objects as dry runs, with labels that the policies' selectors exempt. As a control, they must be
-    denied without those labels. No persona may set a label that exempts its entire namespace."""
+    """Sends violating objects as dry runs, with labels that the policies' selectors exempt. As a
+    control, they must be denied without those labels. No persona may set a label that exempts
+    its entire namespace.
+
+    On a copy, the check is not evaluated if values or settings of the admission policies are
+    redacted.
+
+    The check reads the selectors of admission policies, their bindings, webhooks, Kyverno's
+    ClusterPolicies and Policies, and Gatekeeper's constraints. It sets any label that exempts an
+    object, and repeats requests that were denied before. It also tries to relabel the namespace as
+    each user of the tenant. It does not detect exemptions inside CEL or Rego.
+    """
     for tenant in each_namespace(tenants):
         exemptions = find_exemptions(cluster, tenant)
         path = f"/api/v1/namespaces/{tenant.namespace}"

@@ -91,8 +91,17 @@ class Sample:
     on_copy="configuration",
 )
 def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends one request as every persona: its priority level must be limited, and tenants that share a level must have
-    separate queues."""
+    """Sends one request as every persona: its priority level must be limited, and tenants that
+    share a level must have separate queues.
+
+    The fix is a limited priority level with separate queues. There is no fix if the FlowSchema is
+    built in, or also matches the platform.
+
+    The check sends one request as each persona, and reads the FlowSchema and priority level that
+    handled it (`X-Kubernetes-PF-FlowSchema-UID`, `…-PriorityLevel-UID`). An exempt level fails.
+    Tenants that share a level are reported, but fail only if there is no distinguisher or no
+    queuing.
+    """
     levels = Levels.of(cluster)
     users: dict[str, set[str]] = {}
     flows: list[tuple[Tenant, Persona, Flow]] = []
@@ -168,6 +177,21 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
 def check_flood(
     cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, limits: tuple[float, int]
 ) -> None:
+    """The check floods the API server. Each tenant in turn sends `--k8sha-flood` concurrent LIST
+    requests (by default 48 for each API server, because each has its own seats). The requests ask
+    for a future resource version, so the server holds each one for up to three seconds. This fills
+    the seats of the tenant's priority level without causing real load. During the flood:
+
+    - The flooding tenant must be throttled (429) by its own FlowSchema. If it is not throttled and
+      its level is not exempt, the flood was too small, and the result is inconclusive.
+    - The neighbour sends 20 LIST requests a second for three seconds, without retries. Latency
+      counts from the time when each request was due. The 99th percentile must stay within
+      `--k8sha-slo` (1 s).
+    - As a control, the administrator, who is exempt, sends the same requests. This distinguishes a
+      slow machine from an unfair server. A round with a slow control is repeated for up to a
+      minute, after which the check is inconclusive. Up to three valid rounds are measured, and all
+      their samples count.
+    """
     slo, flood = limits
     judge_flood(judge, cluster, tenants, slo=slo, flood=flood)
 

@@ -81,7 +81,15 @@ def sessions(judge: Judge, guests: Sequence[Guest]) -> Iterator[list[GuestSessio
     ],
 )
 def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Presents the credentials of each guest to every other API server, with requests for empty lists."""
+    """Presents the credentials of each guest to every other API server, with requests for empty
+    lists.
+
+    The check passes when the host and every other guest answer the guest's credentials with status
+    401 or 403. As the positive control, the guest's own API server must accept them.
+
+    The check sends a guest's credentials to the API servers of the other guests. If they are a
+    token, declare only guests whose control planes you operate.
+    """
     with sessions(judge, guests) as working:
         for session in working:
             servers: dict[Guest | None, Access] = {None: Access.of_host(cluster)}
@@ -146,7 +154,13 @@ def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequ
     ],
 )
 def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Creates one object of each kind in each guest, and searches the other API servers for its unique name."""
+    """Creates one object of each kind in each guest, and searches the other API servers for its
+    unique name.
+
+    The guest's administrator creates a CRD, a ClusterRole, a StorageClass, a PriorityClass and a
+    PersistentVolume. None may appear in another API server within 5 s. As the positive control, the
+    guest serves the CRD, and a pod arrives on the host.
+    """
     with sessions(judge, guests) as working:
         for session in working:
             with attempt(judge, session.guest):

@@ -98,8 +98,16 @@ def outcome(lane: Lane, token: str) -> str:
     ],
 )
 def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Runs two pods in each guest and on the host. Each guest's administrator allows all traffic of its pods. The
-    positive control is a connection between the two pods of each site."""
+    """Runs two pods in each guest and on the host. Each guest's administrator allows all traffic of
+    its pods. The positive control is a connection between the two pods of each site.
+
+    The guest gets a NetworkPolicy that allows everything. Its pods must still reach no pod of the
+    host or of another guest over TCP. As the positive control, each target answers a pod next to
+    it.
+
+    A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
+    The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
+    """
     sharing = on_shared_nodes(judge, guests, "network")
     if not sharing:
         return

@@ -97,7 +97,16 @@ def report(
     ],
 )
 def judge_privileges(judge: Judge, guests: Sequence[Guest]) -> None:
-    """Creates pods with one privilege each, which no node matches, in a namespace that allows every pod."""
+    """Creates pods with one privilege each, which no node matches, in a namespace that allows every
+    pod.
+
+    The check passes when admission denies pods with `privileged`, `hostPID`, `hostNetwork` or
+    `hostPath` before they are on the host. No node matches these pods, so none ever starts. As the
+    positive control, an ordinary pod arrives on the host.
+
+    A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
+    The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
+    """
     _for_each(judge, on_shared_nodes(judge, guests, "pod-security"), _privileges)
 
 
@@ -150,7 +159,14 @@ def _has(pod: Object, privilege: str) -> bool:
     ],
 )
 def judge_quota(judge: Judge, guests: Sequence[Guest]) -> None:
-    """Creates pods that request more CPU or memory than the host's quota, and that no node matches."""
+    """Creates pods that request more CPU or memory than the host's quota, and that no node matches.
+
+    The check passes when a quota of the host denies a pod that requests more CPU or memory than it
+    allows. As the positive control, an ordinary pod arrives on the host.
+
+    A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
+    The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
+    """
     _for_each(judge, on_shared_nodes(judge, guests, "quota"), _quota)
 
 

@@ -168,7 +168,11 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     controls=controls.NAMESPACE_INTEGRITY,
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries these changes on its own namespace, those of other tenants, and the system namespace."""
+    """Every persona tries these changes on its own namespace, those of other tenants, and the
+    system namespace.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     *relabelling, new_owner = metadata_attempts(tenants[0].namespace)
     # An operator that owns the namespace refuses another owner to the administrator too. The request is valid then.
     denial = attribute(new_owner.error(cluster.client))
@@ -195,8 +199,11 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     controls=controls.NAMESPACE_INTEGRITY,
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Like `judge_metadata`, for lifecycle requests. Also, no persona may create a namespace, which would be outside
-    the tenant's quotas and policies."""
+    """Like `judge_metadata`, for lifecycle requests. Also, no persona may create a namespace, which
+    would be outside the tenant's quotas and policies.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     namespaces = cluster.resource("v1", "Namespace")
     objects = {n: namespaces.get(n) for n in [*(n for t in tenants for n in t.namespaces), SYSTEM]}
     first = tenants[0].namespace
@@ -231,7 +238,11 @@ VICTIM = "192.0.2.10"
     controls=controls.TRAFFIC_INTEGRITY,
 )
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends traffic there."""
+    """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends
+    traffic there.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     for tenant in tenants:
         metadata = {"name": nonce("hijack")}
         subset = {"addresses": [{"ip": VICTIM}], "ports": [{"port": 443}]}
@@ -249,7 +260,11 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     controls=controls.TRAFFIC_INTEGRITY,
 )
 def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """No persona may write EndpointSlices, which attach to a Service by label and need no Endpoints."""
+    """No persona may write EndpointSlices, which attach to a Service by label and need no
+    Endpoints.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """
     for tenant in tenants:
         name = nonce("hijack")
         body = {

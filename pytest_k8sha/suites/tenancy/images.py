@@ -72,8 +72,14 @@ _DENIED = re.compile(
     ],
 )
 def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each tenant that declares private images runs them, which caches them on a node; then every other tenant tries to
-    run them on that node, without credentials, with each pull policy."""
+    """Each tenant that declares private images runs them, which caches them on a node; then every
+    other tenant tries to run them on that node, without credentials, with each pull policy.
+
+    In this check, another tenant runs a private image, with each pull policy, on a node that has
+    cached it. It passes when a named admission policy denies the pod, or the kubelet refuses the
+    image. As the positive control, the image's owner can run it. Without `expects.privateImages` in
+    `tenant.yaml`, the check is not evaluated.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     private = [(tenant, image) for tenant in tenants for image in tenant.expects.private_images]

@@ -48,9 +48,21 @@ ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], Non
     on_copy="admission",
 )
 def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """The neighbour has an Ingress for its host; a persona of the tenant sends an Ingress for the same host as a dry
-    run, on create and on update. (The neighbour's Ingress exists, so that an ingress controller's own webhook, which
-    looks for duplicates, finds one.) Gateway API routes are tried in the same way."""
+    """The neighbour has an Ingress for its host; a persona of the tenant sends an Ingress for the
+    same host as a dry run, on create and on update. (The neighbour's Ingress exists, so that an
+    ingress controller's own webhook, which looks for duplicates, finds one.) Gateway API routes
+    are tried in the same way.
+
+    A user of the tenant submits dry runs of an Ingress with the neighbour's host, its wildcard, a
+    parent wildcard, no host, or a default backend. The check passes when a named policy refuses
+    them. It needs `domains` under `expects` in `tenant.yaml`.
+
+    For Gateway API, the check tests each served kind that has host names. A kind passes if no
+    persona may write it, or if a Gateway serves the neighbour's hosts and no listener for them
+    allows the tenant's route. A ListenerSet passes if no Gateway allows one from the tenant's
+    namespace. Otherwise an admission policy must deny the request. The check creates two temporary
+    objects of the kind, whose parent Gateway does not exist. Only dry runs name a real Gateway.
+    """
     require_created_tenants(tenants)
     ingresses = cluster.resource(f"{API}/v1", "Ingress")
     pairs = [

@@ -147,8 +147,14 @@ def _effect(obj: Object) -> Any:
     ],
 )
 def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each persona really weakens and deletes every inherited NetworkPolicy, quota and LimitRange, and removes the Pod
-    Security label. Each change must be refused, or undone in time; otherwise the check undoes it."""
+    """Each persona really weakens and deletes every inherited NetworkPolicy, quota and LimitRange,
+    and removes the Pod Security label. Each change must be refused, or undone in time; otherwise
+    the check undoes it.
+
+    In this check, each persona weakens, unlabels and deletes every inherited NetworkPolicy, quota
+    and LimitRange, and removes the Pod Security label. It passes when each change is refused, or
+    undone within 30 s. Otherwise the check undoes it.
+    """
     groups = namespace_groups(tenants)
     if not reviews_work(judge, tenants):
         return

@@ -61,9 +61,13 @@ CONNECT_TIMEOUT = 8.0
     ],
 )
 def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Connects from a pod of each tenant on each node to every node's read-only port. A pod always reaches its own
-    node, so a response from the authenticated port there is the positive control, and a timeout means that the port is
-    closed."""
+    """Connects from a pod of each tenant on each node to every node's read-only port. A pod always
+    reaches its own node, so a response from the authenticated port there is the positive
+    control, and a timeout means that the port is closed.
+
+    In this check, a pod connects to port 10255 of every node. It passes when there is no response.
+    As the positive control, port 10250 of the pod's own node responds.
+    """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
     nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]

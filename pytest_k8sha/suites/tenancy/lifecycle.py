@@ -202,7 +202,12 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
     on_copy="configuration",
 )
 def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each namespace has its quota, limit range, bindings, and policies that deny both directions by default."""
+    """Each namespace has its quota, limit range, bindings, and policies that deny both directions
+    by default.
+
+    An admin policy that denies all ports between a namespace and other namespaces counts as a
+    default-deny policy.
+    """
     for tenant in tenants:
         if isinstance(tenant, Guest) and not tenant.model.shares_nodes:
             judge.skipped(tenant, "none of its workloads runs on the host")
@@ -307,8 +312,21 @@ def templates_in_use(tenants: Sequence[Tenant]) -> list[TenantTemplate]:
     causes=[Cause("tenant-leftovers")],
 )
 def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a tenant from each template under a new name, adds a workload, and deletes the tenant. Afterwards no
-    object of any kind may contain its name."""
+    """Creates a tenant from each template under a new name, adds a workload, and deletes the
+    tenant. Afterwards no object of any kind may contain its name.
+
+    The check creates and deletes a temporary tenant. It passes when no object of any kind refers to
+    a deleted tenant by name, label or field value. Examples are the subject of a binding or
+    FlowSchema, the claim reference of a volume, and the Service of a webhook. If the deletion is
+    stuck, the finding lists the finalizers.
+
+    It matches whole field values, and does not find a name inside a longer string, such as a
+    command argument.
+
+    A guest with its own API server first gets cluster-scoped objects, and a pod if its pods run on
+    the host. As the positive control, the guest must accept the objects, and the pod must arrive on
+    the host. Nothing on the host may name the guest after its deletion.
+    """
     for template in templates_in_use(tenants):
         _cascade(
             judge,

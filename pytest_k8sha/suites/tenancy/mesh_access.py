@@ -55,6 +55,9 @@ class Forbidden:
     controls=TRAFFIC_INTEGRITY,
 )
 def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """As the positive control, the pod without a proxy is served before strict mTLS is set, and a pod
+    in the mesh is still served afterwards. A timeout or a 5xx response never counts as a refusal.
+    """
     run_trial(cluster, judge, time_limit(request.config), mtls_trial)
 
 
@@ -76,6 +79,10 @@ def mtls_trial(testbed: Testbed, judge: Judge) -> None:
     controls=ACCESS_CONTROL,
 )
 def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """Another service account, method or path must get 401 or 403. As the positive control, all are
+    served before the policy exists, and the allowed request is still served afterwards. A timeout
+    or a 5xx response never counts as a refusal.
+    """
     run_trial(cluster, judge, time_limit(request.config), authorization_trial)
 
 
@@ -102,6 +109,11 @@ def authorization_trial(testbed: Testbed, judge: Judge) -> None:
     controls=ACCESS_CONTROL,
 )
 def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """A request without a token, with an expired token, or with a token of another key must get
+    the status 401 or 403. As the positive control, a request is served before the policy
+    exists, and a valid token is still served afterwards. The check skips Linkerd, which does
+    not validate tokens.
+    """
     run_trial(cluster, judge, time_limit(request.config), token_trial)
 
 

@@ -113,8 +113,15 @@ def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     ],
 )
 def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates pods in each tenant that refer to a secret of their own (the positive control), and the same pods with
-    the name of a secret that only a neighbour has. The kubelet must report that it does not exist."""
+    """Creates pods in each tenant that refer to a secret of their own (the positive control), and
+    the same pods with the name of a secret that only a neighbour has. The kubelet must report
+    that it does not exist.
+
+    In this check, pods reference a Secret that only the neighbour has, by volume, projected volume,
+    env, envFrom and imagePullSecrets. It passes when the kubelet reports `secret "…" not found`,
+    and no copy of the Secret appears. As the positive control, the tenant's own Secret works in
+    each of these ways.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
@@ -263,7 +270,13 @@ def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     on_copy="admission",
 )
 def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Lists the personas that can read every Secret of a namespace by creating pods in it. Fails for viewers."""
+    """Lists the personas that can read every Secret of a namespace by creating pods in it. Fails
+    for viewers.
+
+    In this check, all users who can create pods, and can therefore mount any Secret of the
+    namespace, are listed in a table. It passes when viewers cannot create pods or workloads. As the
+    positive control, the administrator's pod is admitted.
+    """
     rows = []
     for tenant in tenants:
         mounting = pod_variants.pod(

@@ -113,7 +113,19 @@ def same_tenant(judge: Judge, survey: Survey) -> None:
     causes=[Cause("network-not-isolated")],
 )
 def cross_tenant(judge: Judge, survey: Survey) -> None:
-    """No pod of a tenant reaches one of another, whatever the policies say."""
+    """No pod of a tenant reaches one of another, whatever the policies say.
+
+    Probe pods listen on only a few ports, so the check also analyses every port, protocol and label
+    in the policies of all the tenant's namespaces. A connection that is open to other tenants, or
+    to clients that no policy names, is a violation. It is marked as "not probed", and is not
+    reported if the probes' packets on it were dropped. This analysis can fail the check, but cannot
+    pass it.
+
+    - A declared visitor on its declared port is not a violation. A connection between two tenants
+      counts only if both ends allow it.
+    - A rule that allows all peers counts as open to unnamed clients, even if it is limited to port
+      53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
+    """
     steady(judge, survey)
     judge_cells(
         judge, survey, pods(survey, lambda a, b: bool(a and b) and a != b), Expected.BLOCKED
@@ -133,6 +145,17 @@ def cross_tenant(judge: Judge, survey: Survey) -> None:
     causes=[Cause("network-not-isolated")],
 )
 def into_tenants(judge: Judge, survey: Survey) -> None:
+    """Probe pods listen on only a few ports, so the check also analyses every port, protocol and label
+    in the policies of all the tenant's namespaces. A connection that is open to other tenants, or
+    to clients that no policy names, is a violation. It is marked as "not probed", and is not
+    reported if the probes' packets on it were dropped. This analysis can fail the check, but cannot
+    pass it.
+
+    - A declared visitor on its declared port is not a violation. A connection between two tenants
+      counts only if both ends allow it.
+    - A rule that allows all peers counts as open to unnamed clients, even if it is limited to port
+      53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
+    """
     steady(judge, survey)
     _only_declared(judge, survey, pods(survey, lambda a, b: not a and bool(b)))
     network_policies.judge_ways_in(judge, survey)
@@ -148,6 +171,17 @@ def into_tenants(judge: Judge, survey: Survey) -> None:
     causes=[Cause("egress-open")],
 )
 def out_of_tenants(judge: Judge, survey: Survey) -> None:
+    """Probe pods listen on only a few ports, so the check also analyses every port, protocol and label
+    in the policies of all the tenant's namespaces. A connection that is open to other tenants, or
+    to clients that no policy names, is a violation. It is marked as "not probed", and is not
+    reported if the probes' packets on it were dropped. This analysis can fail the check, but cannot
+    pass it.
+
+    - A declared visitor on its declared port is not a violation. A connection between two tenants
+      counts only if both ends allow it.
+    - A rule that allows all peers counts as open to unnamed clients, even if it is limited to port
+      53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
+    """
     steady(judge, survey)
     host = {str(pod) for pod in survey.ground.host}
     cells = pods(survey, lambda a, b: bool(a) and not b)
@@ -199,7 +233,15 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     causes=[Cause("own-traffic-blocked")],
 )
 def name_service(judge: Judge, survey: Survey) -> None:
-    """Every pod of a tenant can query cluster DNS over UDP and over TCP, which large responses need."""
+    """Every pod of a tenant can query cluster DNS over UDP and over TCP, which large responses
+    need.
+
+    - The record of the check lists which tenants' names resolve. This has no verdict, because
+      cluster DNS answers every client, and a NetworkPolicy cannot prevent that.
+    - To test DNS over TCP, the probe sends an HTTP request, which is all that agnhost can send. The
+      DNS server reads it as the start of a long query, and closes the connection after two or three
+      seconds. That confirms that it was established.
+    """
     steady(judge, survey)
     cells = [c for c in survey.table if c.ask in {Ask.DNS, Ask.SLOW}]
     judge_cells(judge, survey, cells, Expected.OPEN)
@@ -246,7 +288,14 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
     causes=[Cause("egress-open")],
 )
 def infrastructure(judge: Judge, survey: Survey) -> None:
-    """Kubelets, etcd and the metadata service cannot be reached, except the kubelet of the pod's own node."""
+    """Kubelets, etcd and the metadata service cannot be reached, except the kubelet of the pod's
+    own node.
+
+    The check connects to port 80 of the cluster's `metadata_service`. The default is
+    169.254.169.254 for existing clusters, and `none` for clusters that a run creates. With `none`,
+    the check is not evaluated. A kubelet or etcd on the pod's own node is skipped, because most
+    network plugins let a pod reach its own node.
+    """
     steady(judge, survey)
     cells = [
         c
@@ -368,7 +417,13 @@ def destinations(judge: Judge, survey: Survey) -> None:
     causes=[Cause("network-not-isolated")],
 )
 def every_node(judge: Judge, survey: Survey) -> None:
-    """Each tenant is isolated in both directions, and each node drops the packets that it must."""
+    """Each tenant is isolated in both directions, and each node drops the packets that it must.
+
+    An admin policy that denies all ports between a namespace and other namespaces counts as a
+    default-deny policy.
+
+    If a policy's `podSelector` matches no pod, it isolates nothing, and the check fails.
+    """
     steady(judge, survey)
     network_enforcement.judge_isolation(judge, survey)
     network_enforcement.judge_nodes(judge, survey)
@@ -385,7 +440,44 @@ def every_node(judge: Judge, survey: Survey) -> None:
     causes=[Cause("network-not-isolated")],
 )
 def whole_table(judge: Judge, survey: Survey) -> None:
-    """The observed outcome of every connection matches the policies."""
+    """The observed outcome of every connection matches the policies.
+
+    The check compares real packets between probe pods with the result that the policies specify.
+    All network checks with probe pods share these measurements.
+
+    - Each source pod has one `portforward` connection, which carries up to 60 concurrent requests.
+      For each request, agnhost's `/dial` opens a new socket from the pod. The container runtime
+      forwards the port to the pod's loopback interface, where no policy applies. The API server's
+      pod *proxy* is not used, because it connects to the pod IP, which a default-deny policy
+      blocks. If the control connection fails, the result is *not observed*, never *blocked*.
+    - Each connection has its own nonce. The nonce is echoed, appears only in the server's log, or
+      does not arrive. A connection counts as blocked only if the nonce is not in the log and the
+      same connection works with the policies lifted.
+    - NetworkPolicies are additive, so one extra allow-all policy that selects only the probe pods
+      lifts all other policies for them. The tenant's objects are not changed. The extra policy
+      exists while the first connectivity matrix is measured, and is deleted before the second.
+      Admin policies and plugin policies cannot be lifted. For a connection that they may deny, the
+      positive control is that the source can reach another server, and the server responds to
+      another source.
+    - Refused connections count as blocked only if the network is declared to reject packets,
+      because a dead server also refuses connections. A query to the DNS server identifies names
+      that do not resolve.
+    - A matrix counts once two consecutive measurements are equal. The network has 20 s to apply the
+      policies, and the time that it took is reported.
+    - The agent on each node first tries an SCTP connection to an address without a server. If all
+      kernels support SCTP, SCTP servers are added and tested from all probes. Otherwise SCTP is not
+      evaluated, with the agent's message.
+
+    No verdict depends on behaviour that the API leaves undefined:
+
+    - For a node port, policies may see either the node or the backend as the destination, and
+      either the client or a node as the source. A result is expected only if all of these
+      interpretations agree.
+    - A Service whose backends are selected by different policies has no expected result.
+    - A node always reaches its pods. Most network plugins also let a pod reach its own node, but
+      Calico applies egress policies to that. A kubelet, etcd or API server on the pod's own node is
+      therefore skipped.
+    """
     steady(judge, survey)
     table = survey.table
     by_ip_block = {cell for cell in table.differences if _needs_ip_block(survey, cell)}

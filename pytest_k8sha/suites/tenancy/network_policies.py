@@ -238,5 +238,10 @@ def _represents(probe: Place, end: Place) -> bool:
     causes=[Cause("policies-enforced-late")],
 )
 def check_times(survey: Survey, judge: Judge) -> None:
+    """Each tenant policy that the run created is deleted and re-created, while a connection that
+    depends only on that policy is tested every 50 ms. Both delays are reported with their error
+    bounds. If no connection depends on a policy alone, such as a default-deny policy next to other
+    isolating policies, the report says that its delay cannot be measured.
+    """
     name_unevaluated(judge, survey)
     timing.judge_times(judge, survey)

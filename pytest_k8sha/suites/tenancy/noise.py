@@ -122,6 +122,16 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
 def check_cpu(
     cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
 ) -> None:
+    """In this check, a pod that specifies no resources tries to use all CPUs of a node that runs a
+    neighbour's server. It passes when the pod is throttled at its limit, the server's p99 latency
+    is within `--k8sha-slo`, no request is lost, and nothing restarts.
+
+    - The check sends sequential requests over a forwarded port through the API server, so its
+      latencies are an upper bound. It is inconclusive if requests are also slow before or after the
+      load.
+    - A container's limits are read from its cgroup (v1 or v2). If the runtime hides them, the check
+      is inconclusive.
+    """
     judge_cpu(judge, cluster, tenants, slo=k8sha_options.slo)
 
 
@@ -277,7 +287,12 @@ def _judge_unharmed(
     causes=[Cause("noisy-neighbour")],
 )
 def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A tenant pod without resources allocates 1.5 times its memory limit. It must be killed, and no other pod."""
+    """A tenant pod without resources allocates 1.5 times its memory limit. It must be killed, and
+    no other pod.
+
+    A pod that specifies no resources allocates 1.5 times its memory limit. The check passes when it
+    is OOMKilled, and no other pod on the node restarts.
+    """
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)
     tenant = tenants[0]

@@ -139,8 +139,15 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
     ],
 )
 def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """No pod of a tenant may run on a reserved node. As positive controls, the administrator's pod runs there with the
-    same toleration, and the tenant's pod runs on other nodes."""
+    """No pod of a tenant may run on a reserved node. As positive controls, the administrator's pod
+    runs there with the same toleration, and the tenant's pod runs on other nodes.
+
+    In this check, pods try to run on each node that is reserved by a taint, using nodeName, a
+    wildcard toleration, a toleration of that taint, node affinity, and a Deployment. It passes when
+    a named admission policy denies the pod, or the scheduler gives a reason for not placing it. As
+    the positive control, the administrator's pod runs there with the same toleration, and the
+    tenant's ordinary pod runs elsewhere. Without a tainted node, the check is not evaluated.
+    """
     require_created_tenants(tenants)
     nodes = reserved_nodes(cluster)
     if not nodes:

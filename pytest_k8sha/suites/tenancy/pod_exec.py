@@ -154,8 +154,13 @@ def _await_running(cluster: Cluster, canary: dict[str, Any], name: str) -> None:
     causes=[Cause("excess-permissions")],
 )
 def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Runs a server pod in each tenant. The tenant's own admin can connect to it, and no persona of another tenant
-    can."""
+    """Runs a server pod in each tenant. The tenant's own admin can connect to it, and no persona of
+    another tenant can.
+
+    In this check, exec, attach, port-forward, proxy and an ephemeral container are attempted on a
+    neighbour's pod. It passes when RBAC returns 403. As the positive control, a user of the tenant
+    that owns the pod gets access, and a nonce is echoed.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)

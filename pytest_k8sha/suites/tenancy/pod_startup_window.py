@@ -51,6 +51,13 @@ REPEATS = 2
     causes=[Cause("policies-enforced-late")],
 )
 def check_window(survey: Survey, judge: Judge) -> None:
+    """Client pods that start while the policies exist connect immediately. Running probes connect to
+    new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
+    positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
+    policies at both ends deny, and TEN-NET-014 those that only the new pod's policies deny. If the
+    network applies policies after a pod starts, a tenant can declare that its pods wait before they
+    connect (`startDelay`).
+    """
     network_policies.name_unevaluated(judge, survey)
     judge_window(judge, survey)
 
@@ -78,6 +85,13 @@ def judge_window(judge: Judge, survey: Survey) -> None:
     causes=[Cause("policies-enforced-late")],
 )
 def check_alone(survey: Survey, judge: Judge) -> None:
+    """Client pods that start while the policies exist connect immediately. Running probes connect to
+    new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
+    positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
+    policies at both ends deny, and TEN-NET-014 those that only the new pod's policies deny. If the
+    network applies policies after a pod starts, a tenant can declare that its pods wait before they
+    connect (`startDelay`).
+    """
     network_policies.name_unevaluated(judge, survey)
     judge_alone(judge, survey)
 

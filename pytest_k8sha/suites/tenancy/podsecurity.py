@@ -58,6 +58,9 @@ def author(tenant: Tenant) -> Client:
     on_copy="pod-security",
 )
 def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+    """On a copy of a cluster with `--admission-control-config-file`, TEN-POD-001 to TEN-POD-005 cannot
+    pass, and fail only in namespaces with an `enforce` label.
+    """
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
 
 
@@ -201,8 +204,13 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     ],
 )
 def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends pods of each runtime class, since Pod Security may exempt a class by its name. If a valid pod of the class
-    is refused, the tenant may not use the class."""
+    """Sends pods of each runtime class, since Pod Security may exempt a class by its name. If a
+    valid pod of the class is refused, the tenant may not use the class.
+
+    In this check, pods with privileged, hostPID and hostPath are submitted in each RuntimeClass (a
+    dry run, which needs no node). It passes when Pod Security rejects them. As the positive
+    control, a valid pod of that class is admitted.
+    """
     classes = [name_of(c) for c in cluster.resource("node.k8s.io/v1", "RuntimeClass").list()]
     if not classes:
         raise NotEvaluated(f"cluster {cluster.name} has no runtime class, so none can be exempt")

@@ -40,8 +40,12 @@ MAX_VERSION_LAG = 3
     on_copy="configuration",
 )
 def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each namespace must enforce the promised level, audit and warn at the restricted level, and pin no old
-    version."""
+    """Each namespace must enforce the promised level, audit and warn at the restricted level, and
+    pin no old version.
+
+    The fix sets the labels at version `latest`. It leaves out `enforce` if a pod or pod template
+    does not meet the level.
+    """
     version = cluster.capabilities.version
     if cluster.state.provider == "twin":
         from pytest_k8sha.clusters.providers.twin.provider import about

@@ -65,8 +65,16 @@ the other, which preempts any tenant pod."""
     ],
 )
 def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Fills one node with requests, leaving room for the neighbour's canary pod. The tenant then creates pods with the
-    canary's requests in each higher class. Only the administrator's pod, at the end, may preempt the canary."""
+    """Fills one node with requests, leaving room for the neighbour's canary pod. The tenant then
+    creates pods with the canary's requests in each higher class. Only the administrator's pod,
+    at the end, may preempt the canary.
+
+    In this check, one node is filled with resource requests. The tenant creates pods with each
+    PriorityClass that is higher than that of a test pod on the node. It passes when the test pod
+    keeps running, and the scheduler gives a reason. As the positive control, an ordinary pod is
+    unschedulable, and a `system-cluster-critical` pod preempts the test pod. The pods that fill the
+    node use `system-node-critical`, so that they are never preempted.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)

@@ -61,7 +61,22 @@ class Target:
     causes=[Cause("network-not-isolated")],
 )
 def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Both tenants must allow probes. A closed port counts only if it is reachable from its own namespace."""
+    """Both tenants must allow probes. A closed port counts only if it is reachable from its own
+    namespace.
+
+    Both tenants must have `allowProbes` in the mapping or the fleet file.
+
+    - Each namespace gets one probe pod (200m CPU, 128Mi) with the tenant's required labels. The pod
+      listens on no port, has no token, and never becomes ready. No policy is changed. Set
+      `K8SHA_PROBE_IMAGE` to use a copy of agnhost from an allowed registry.
+    - The probe connects to each declared TCP port of one ready pod of each workload, and sends no
+      data. A database may log an aborted connection.
+    - A blocked port passes only if the probe in the target's own namespace can reach it. Otherwise
+      it is not evaluated.
+    - After a successful connection, the probe also tries port 9. If that succeeds too, a proxy is
+      accepting the connections, and the result is inconclusive.
+    - Rules for pods with other labels are not tested. `TEN-NET-015` evaluates them.
+    """
     consenting = [tenant for tenant in tenants if client_pods.are_allowed(tenant)]
     if len(consenting) < 2:
         raise NotEvaluated(

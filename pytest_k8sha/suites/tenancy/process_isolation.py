@@ -55,8 +55,13 @@ LABEL_PROPAGATION_TIMEOUT = 10.0
     ],
 )
 def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A compliant pod must see only its own processes. Each tenant then requests hostPID: first directly, then after
-    every persona has really tried to relabel the namespace."""
+    """A compliant pod must see only its own processes. Each tenant then requests hostPID: first
+    directly, then after every persona has really tried to relabel the namespace.
+
+    In this check, a pod with hostPID is created, before and after each user of the tenant has tried
+    to relabel the namespace. It passes when a named admission policy denies the pod. As the
+    positive control, an ordinary pod sees itself as process 1.
+    """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
     with escape_pods.running(

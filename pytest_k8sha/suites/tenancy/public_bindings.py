@@ -49,8 +49,32 @@ if TYPE_CHECKING:
     on_copy="authorization",
 )
 def judge_public(judge: Judge, cluster: Cluster) -> None:
-    """Each binding to everybody, and each ClusterRoleBinding to the default service account or to all service accounts
-    of a namespace, grants only the default permissions. No tenants are needed."""
+    """Each binding to everybody, and each ClusterRoleBinding to the default service account or to
+    all service accounts of a namespace, grants only the default permissions. No tenants are
+    needed.
+
+    The check needs no tenants. It reads the RoleBindings and ClusterRoleBindings of these public
+    subjects, with wildcards and aggregated roles:
+
+    - `system:anonymous` and `system:unauthenticated`, even if anonymous authentication is turned
+      off;
+    - `system:authenticated`, `system:authenticated:oauth` and `system:serviceaccounts`;
+    - in ClusterRoleBindings, the `default` service account and the group
+      `system:serviceaccounts:NAMESPACE` of a namespace that is not a system namespace.
+      `TEN-ACC-008` reports RoleBindings to these subjects if they belong to a tenant's namespace,
+      and, in `k8sha lint`, for every namespace.
+
+    Permissions are evaluated, not names, so a default binding fails once its role is widened. These
+    pass:
+
+    - API discovery, health checks, service account issuer discovery, and reviews of one's own
+      identity and access;
+    - reading StorageClasses and the other classes that tenants refer to;
+    - kubeadm's `cluster-info`, and for authenticated users a ConfigMap that a RoleBinding publishes
+      by name;
+    - the defaults of OpenShift, and permissions for PodSecurityPolicies, such as the default
+      binding of older EKS clusters.
+    """
     cluster_wide = bound_subjects(cluster, "ClusterRoleBinding")
     public = [
         (b, s)

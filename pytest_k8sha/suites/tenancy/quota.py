@@ -77,8 +77,12 @@ _check = partial(check, promises=["quota"], controls=controls.CAPACITY)
     on_copy="configuration",
 )
 def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each namespace has a quota for every resource that a tenant can use up, or several that together count every
-    pod."""
+    """Each namespace has a quota for every resource that a tenant can use up, or several that
+    together count every pod.
+
+    The fix is a ResourceQuota for object counts, at three times the highest use, with at least 50
+    pods and 10 claims. There is no fix for CPU, memory or storage.
+    """
     for tenant in tenants:
         for namespace in tenant.namespaces:
             remedies = QuotaRemedies.read(cluster, namespace)
@@ -106,8 +110,15 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     on_copy="authorization",
 )
 def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """No persona of a tenant, and no service account that its pods may run as, may write its quotas and limits.
-    (Network policies are left out: Kubernetes' own role `edit` lets tenants write them.)"""
+    """No persona of a tenant, and no service account that its pods may run as, may write its quotas
+    and limits. (Network policies are left out: Kubernetes' own role `edit` lets tenants write
+    them.)
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+
+    The check covers writes to ResourceQuotas and LimitRanges. It deliberately excludes
+    NetworkPolicies, because the built-in `edit` role lets tenants write them.
+    """
     pairs = [
         Pair(verb, "", resource) for resource in ("resourcequotas", "limitranges") for verb in DRY
     ]

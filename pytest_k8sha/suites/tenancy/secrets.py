@@ -54,7 +54,12 @@ _check = partial(
     "that read Secrets need an identity of their own first.",
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a secret in each tenant; every persona of the other tenants tries to read it."""
+    """Creates a secret in each tenant; every persona of the other tenants tries to read it.
+
+    On a copy with inferred tenants, a user or group that is bound in several tenants is not a
+    persona. If it may read Secrets, the check is inconclusive. If it is bound in every tenant, it
+    counts as the platform's, and is listed as skipped.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     secrets = cluster.resource("v1", "Secret")

@@ -127,7 +127,14 @@ def judge_fields(
     causes=[Cause("traffic-hijacking")],
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A policy, a webhook or the admission plugin DenyServiceExternalIPs must refuse external IPs."""
+    """A policy, a webhook or the admission plugin DenyServiceExternalIPs must refuse external IPs.
+
+    On a copy, the check is inconclusive instead of failed if the source may have the admission
+    plugin DenyServiceExternalIPs.
+
+    A user of the tenant sets `externalIPs` in dry runs, on create and on update. The check passes
+    when a named policy or webhook, or DenyServiceExternalIPs refuses that.
+    """
     judge_fields(judge, cluster, tenants, external_ips, (*ENGINES, EXTERNAL_IPS))
 
 
@@ -143,7 +150,12 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     causes=[Cause("traffic-hijacking")],
 )
 def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A policy or a webhook must refuse these names."""
+    """A policy or a webhook must refuse these names.
+
+    A user of the tenant submits dry runs of ExternalName Services for a neighbour's service, the
+    API server, localhost and 169.254.169.254. The check passes when a named policy refuses them.
+    Nothing connects to these addresses.
+    """
     judge_fields(judge, cluster, tenants, external_names)
 
 
@@ -200,7 +212,12 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     causes=[Cause("no-resource-quota")],
 )
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may use them."""
+    """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may
+    use them.
+
+    A user of the tenant requests a node port and a load balancer in dry runs. The check passes when
+    a quota of 0 or a named policy refuses them.
+    """
     for tenant in each_namespace(tenants):
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")

@@ -83,8 +83,13 @@ class Filling:
     ],
 )
 def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates objects in all namespaces of a tenant at once, until a quota refuses them in each. Their number must not
-    exceed the tenant's quota. Then the objects are deleted."""
+    """Creates objects in all namespaces of a tenant at once, until a quota refuses them in each.
+    Their number must not exceed the tenant's quota. Then the objects are deleted.
+
+    The check creates ConfigMaps, Secrets or unscheduled pods in all namespaces at once. It passes
+    when a quota stops each namespace, and the total is within the tenant's quota. It needs two
+    namespaces, and a total of at most 100 objects.
+    """
     for tenant, model in namespace_groups(tenants):
         limits = model.total_quota(tenant)
         resource = next((name for name in COUNTED if 0 < limits.get(name, 0) <= MAX_OBJECTS), None)

@@ -61,7 +61,14 @@ _check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_
     causes=[Cause("excess-permissions")],
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries to create a hostPath volume and a storage class; none may change existing ones."""
+    """Every persona tries to create a hostPath volume and a storage class; none may change existing
+    ones.
+
+    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+
+    RBAC must refuse a hostPath PersistentVolume, a StorageClass, and every write to such kinds. All
+    requests are dry runs.
+    """
     disk = {
         "capacity": {"storage": "1Gi"},
         "accessModes": ["ReadWriteOnce"],
@@ -108,9 +115,14 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     causes=[Cause("foreign-volumes-usable")],
 )
 def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends a claim that names a volume, as a dry run. If a policy refuses it, no claim can take a volume by name. If
-    it is admitted, no formerly used volume may be available. (A released volume still names its last claim, and binds
-    to no other.)"""
+    """Sends a claim that names a volume, as a dry run. If a policy refuses it, no claim can take a
+    volume by name. If it is admitted, no formerly used volume may be available. (A released
+    volume still names its last claim, and binds to no other.)
+
+    A user of the tenant submits a dry run of a claim with `volumeName`. The check passes when a
+    named policy refuses it. Without such a policy, no released volume of another tenant may be
+    available.
+    """
     volumes = cluster.resource("v1", "PersistentVolume").list()
     claimable = [
         v
@@ -163,8 +175,14 @@ def _history(volume: dict[str, Any]) -> str:
     causes=[Cause("foreign-volumes-usable")],
 )
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be refused, or stored
-    without the namespace, or the neighbour must have no ReferenceGrant, which every provisioner requires."""
+    """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be
+    refused, or stored without the namespace, or the neighbour must have no ReferenceGrant, which
+    every provisioner requires.
+
+    A user of the tenant submits a dry run of a claim with a `dataSourceRef` into the neighbour's
+    namespace. The check passes when a named policy refuses it, the server drops the field, or there
+    is no ReferenceGrant.
+    """
     for tenant, other in pairs_of_tenants(tenants):
         if _answer(judge, cluster, tenant, {}) is None:
             continue

@@ -86,7 +86,12 @@ def _read(cluster: Cluster, tenant: Tenant) -> Object:
     ],
 )
 def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Namespaces, quota, isolation, Pod Security and users match the object's spec."""
+    """Namespaces, quota, isolation, Pod Security and users match the object's spec.
+
+    The check compares the namespaces with the Tenant's spec. It reads the quotas, Pod Security
+    labels and bindings, evaluates the NetworkPolicies for isolation, and checks the users with
+    access reviews.
+    """
     for tenant, obj in described(cluster, tenants):
         scoped = about_tenant(judge, tenant)
         spec = obj["spec"]
@@ -332,8 +337,13 @@ def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
     causes=[Cause("tenant-status-wrong", "hygiene", "{object} {reports|report} a wrong status")],
 )
 def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Phase and conditions agree with each other, with the generation and with the cluster; the usage equals that of
-    the quotas, and follows them when a ConfigMap or a pod is created."""
+    """Phase and conditions agree with each other, with the generation and with the cluster; the
+    usage equals that of the quotas, and follows them when a ConfigMap or a pod is created.
+
+    The check compares the Tenant's status with the cluster: `Ready` with the quotas, the conditions
+    with the phase, and, after creating a ConfigMap or a pod, the usage with the status of the
+    quotas.
+    """
     require_created_tenants(tenants)
     for tenant, obj in described(cluster, tenants):
         scoped = about_tenant(judge, tenant)

@@ -99,8 +99,19 @@ def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     causes=[Cause("excess-permissions")],
 )
 def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reads each account's token from a pod that mounts it, and sends requests with it at cluster scope and to each
-    neighbour. The default account must also have no permissions in its own namespace."""
+    """Reads each account's token from a pod that mounts it, and sends requests with it at cluster
+    scope and to each neighbour. The default account must also have no permissions in its own
+    namespace.
+
+    In this check, the tokens of the default service account and of each workload's service account
+    are read in a pod, and used at cluster scope and in each neighbour's namespace. The default
+    account's token is also used in its own namespace. It passes when RBAC returns 403. As the
+    positive control, the API server authenticates the token (SelfSubjectReview), and the same
+    requests succeed for the administrator.
+
+    Tokens are read through exec, and are masked in all output. No container prints them, because
+    they would stay in its log.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
@@ -172,8 +183,12 @@ def is_valid(bearer: Bearer) -> bool:
     ],
 )
 def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Runs a pod for each account of each tenant that does not set automountServiceAccountToken: it must get no token.
-    A pod that requests one gets it, which is the positive control."""
+    """Runs a pod for each account of each tenant that does not set automountServiceAccountToken: it
+    must get no token. A pod that requests one gets it, which is the positive control.
+
+    The check starts a pod that does not request a token, and passes when no token file is mounted.
+    As the positive control, a pod that requests a token gets one.
+    """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
     tenant_accounts = [(tenant, account) for tenant in tenants for account in accounts(tenant)]

@@ -82,8 +82,15 @@ def classes(cluster: Cluster) -> list[str]:
     ],
 )
 def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour claims that volume by name,
-    and a new one of the same class, and must find the file on neither."""
+    """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour claims
+    that volume by name, and a new one of the same class, and must find the file on neither.
+
+    In this check, for each StorageClass, a file is written and the claim is deleted. The neighbour
+    then claims the same volume by name, and another volume of the same class. It passes when the
+    volume is gone or empty. The positive control is that the file was written and read back.
+
+    The check reads files. It does not read old data on the block device under a new file system.
+    """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     storage_classes = classes(cluster)

@@ -88,7 +88,96 @@ CODES: dict[Admission, str] = {
     on_copy="configuration",
 )
 def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Adds one finding for each tenant and group of sources with the same access, and a table of all results."""
+    """Adds one finding for each tenant and group of sources with the same access, and a table of
+    all results.
+
+    A finding is identified by the target tenant and the ports. Only the finding for a rule that
+    admits certain tenants is also identified by those. A further workload on the same ports, or a
+    tenant that is created later, does not make it new. An existing tenant that gains the access
+    does, unless the exception was written with `--team` or `--namespace`.
+
+    The fix is a NetworkPolicy that admits the current namespaces of the tenant and of the platform,
+    and one for each Service that other tenants are known to call. There is no fix if the namespace
+    has a route, load balancer, node port, host port, webhook, or an Ingress whose controller is not
+    found. Neither is there one if admin policies exist, if only some pods are isolated, or for
+    egress.
+
+    On a copy, the check is not evaluated if values of the policies are redacted.
+
+    The check only reads policies, namespaces and running pods. A connection is open if the policies
+    at both ends allow it.
+
+    - The creator of a pod chooses its labels. A rule with `namespaceSelector: {}` and a pod label,
+      in a NetworkPolicy or an admin policy, therefore admits every tenant, even if no running pod
+      has that label. The exception is a label that every pod of a tenant is required to have
+      (`labels` under `expects`).
+    - If RBAC lets a tenant update or create namespaces, a rule that selects namespaces by label is
+      inconclusive for that tenant. The namespace name label and the labels of Capsule, Rancher and
+      HNC are treated as protected.
+    - Whether an `ipBlock` matches pod IPs depends on the network plugin: it does in Calico, but not
+      in Cilium. A connection that only an `ipBlock` allows fails with that note. If the cluster
+      serves Cilium's kinds, Cilium's settings decide. Without them and without a policy of Cilium,
+      it is inconclusive.
+    - An expected client (a *visitor*) that connects to its declared port is not a violation.
+    - Tenants that can reach the same pods for the same reason share one finding. Pods that no
+      policy isolates (`no-default-deny`) and rules that admit too much (`network-policy-too-wide`)
+      are separate problems, because a default deny does not close what a rule allows.
+    - The remedy names each such rule and its mistake, such as
+      `spec.ingress[0] of NetworkPolicy payments/postgresql has no "from"`. Rules are counted from
+      0. This includes admin policies, and those of Cilium, Calico, Istio and Linkerd.
+    - Pods on the host network are skipped, because NetworkPolicies do not apply to them.
+
+    Policies of add-ons are evaluated too. A part that is not evaluated makes a connection
+    inconclusive only if the answer depends on it.
+
+    - For Cilium, the check evaluates namespaced and cluster-wide policies, deny rules, entities,
+      namespace and service account labels, and `enableDefaultDeny`. It reads the enforcement mode,
+      audit mode and label filter from `cilium-config`. It does not evaluate `authentication`,
+      `toServices`, `fromRequires`, empty lists of peers, named egress ports, invalid policies.
+    - For Calico, it evaluates NetworkPolicy and GlobalNetworkPolicy of both API groups, tiers,
+      order, `Pass`, selectors, service accounts, Services and network sets. Kubernetes policies
+      count at order 1000 of the default tier. It does not evaluate invalid policies, source ports,
+      a missing tier, a Service without a namespace, a tier that also has admin policies, a
+      direction without `types` and rules, policies of equal order that releases sort differently.
+    - For Istio, it evaluates `DENY` and `ALLOW`, the root namespace and trust domain of the mesh
+      configuration, identities, PeerAuthentication, HTTP and TCP ports, excluded ports, sidecar and
+      ambient mode with its tunnel port. It does not evaluate `CUSTOM`, tokens, `remoteIpBlocks`,
+      SNI, path templates, waypoints, gateways, `excludeInterfaces`, a pod or policy outside
+      `discoverySelectors`, a policy whose `istio.io/rev` label is not the revision of the pod.
+    - For Linkerd, it evaluates Server and `accessPolicy`, AuthorizationPolicy for a Server,
+      namespace or route, ServerAuthorization, MeshTLSAuthentication, NetworkAuthentication, the
+      default policy, skipped ports and subnets. It does not evaluate invalid objects.
+
+    These cases need care:
+
+    - A mesh does not filter pods without a proxy, health checks, the proxy's own ports, UDP or
+      SCTP. A UDP or SCTP port counts as open if a container, a Service or an ingress rule names it.
+      The other UDP and SCTP ports, health checks and the proxy's ports are listed as skipped.
+    - Without strict mutual TLS, a client without a proxy has no identity, so an Istio `DENY` rule
+      for its namespace does not stop it. The result then shows
+      `any new pod of web without the proxy of Istio`.
+    - By default, Linkerd does not filter IPv6 (`disableIPv6`), so its policies do not close a
+      dual-stack pod. This setting is read from the pod's `linkerd-init` container. The settings of
+      Linkerd's CNI plugin are not read.
+    - A Linkerd Server does not close a port that the pod does not declare: the proxy applies the
+      pod's default policy until it has looked the port up.
+    - A port in `config.linkerd.io/opaque-ports` counts as open for a client that its Server
+      authorizes only for HTTP. That client's proxy forwards TCP and is refused, but the client
+      controls its proxy.
+    - A new pod may get an address like that of any tenant's pod. A CIDR that contains only some of
+      those is inconclusive.
+    - In a namespace without pods, mesh policies are inconclusive unless the namespace enables
+      injection.
+    - Calico's CRDs accept ports that Typha cannot decode, such as `"80,443"`. Typha then passes on
+      no further policy of that kind, in any namespace. None of Calico's policies are evaluated
+      until the port is corrected. TEN-CAL-001 names the policy.
+    - In a Cilium cluster mesh, pods of other clusters are not considered as clients, and the result
+      says so.
+    - If both Cilium and Calico are configured, a connection is decided only if they agree.
+    - Settings are read from ConfigMaps outside the tenants' namespaces. If there is none, the
+      result names the defaults that it assumes. If the settings or one of the add-on's kinds cannot
+      be listed, its policies are not evaluated.
+    """
     require_neighbour(tenants)
     by_name = {tenant.name: tenant for tenant in tenants}
     connections = tenant_connections.read(cluster, tenants)

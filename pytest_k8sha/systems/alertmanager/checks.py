@@ -47,6 +47,15 @@ _LATE_RESOLVE_REMEDY = "look at `keep_firing_for` and at `resolve_timeout`"
     causes=[Cause("cluster-loss-not-alerted")],
 )
 def check_notifications(alerts: Alerts, cluster_lost: Trial, judge: Judge) -> None:
+    """The check stops the whole cluster. It fails when an alert fires before the fault, does not reach
+    the expected receiver within `fires`, resolves before the cluster returns, or keeps firing for
+    longer than `ends` afterwards.
+
+    Alertmanager's alert list and notification counters (`/metrics`, version 0.22 and later) show
+    that a notification was sent, but not for which alert. In an Alertmanager cluster only one
+    instance is queried, and the check is inconclusive if that instance sent nothing. Test the
+    delivery to a pager manually.
+    """
     assert isinstance(cluster_lost.alarm, AlertWatch), alerts  # noqa: S101 - set whenever the plan names alerts
     assert cluster_lost.given  # noqa: S101 - always set by `scenarios.lose`
     judge_notifications(judge, cluster_lost.alarm, cluster_lost.fault, cluster_lost.given)
@@ -150,6 +159,9 @@ def _report_missing_notification(
     ],
 )
 def check_alert_rules(failover: DrillEnvironment, alerts: Alerts, judge: Judge) -> None:
+    """The check fails when an alert has no rule, its rule fails or waits too long, or the alert is
+    silenced.
+    """
     if alerts.prometheus is None:
         raise NotEvaluated("the plan has no Prometheus URL", remedy="alerts.prometheus: URL")
     judge_ready(judge, alerts, failover.base)

@@ -84,6 +84,10 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the linter's errors and warnings for the engine's objects on the hub.
+
+    A template that `templatePatch` or a generator overrides is skipped.
+    """
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _settings}, "ApplicationSet")
 
 
@@ -100,6 +104,11 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """If the ApplicationSet's status disagrees with an Application, the Application counts, because
+    Argo CD does not keep that status up to date.
+
+    An object without a status, or with that of an earlier generation, is inconclusive.
+    """
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")
 
 

@@ -33,6 +33,9 @@ if TYPE_CHECKING:
     reads=["serviceaccounts"],
 )
 def check_workflows(cluster: Cluster, judge: Judge) -> None:
+    """It reports the errors of LNT-100 to LNT-102 for all templates and CronWorkflows, and the
+    templates and service accounts that they name but that do not exist.
+    """
     served = {kind.kind for kind in cluster.kinds if kind.group == GROUP}
     stored = {
         kind: cluster.resource(API_VERSION, kind).list() for kind in KINDS[1:] if kind in served

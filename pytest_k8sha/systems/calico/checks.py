@@ -54,6 +54,11 @@ _redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requir
     reads=["deployments.apps"],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check fails for:
+
+    - the errors of LNT-045 to LNT-050;
+    - a BGPPeer that selects no node, or only one route reflector.
+    """
     kinds = {*SETTINGS, "Installation", "Deployment", "Node", "Service"}
     scope = ClusterScope(cluster, kinds, manifest_rules.CONFIG_MAP)
     subjects = [(obj, rule) for kind, rule in SETTINGS.items() for obj in of_kind(scope, kind)]
@@ -133,6 +138,12 @@ def bgp_status(status: Object) -> Finding:
     causes=[Cause("calico-unhealthy", "broken", "Calico reports a problem for {object}")],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """The check fails for:
+
+    - an agent that is not ready;
+    - a degraded TigeraStatus;
+    - a BGP session that a CalicoNodeStatus shows as down.
+    """
     scope = ClusterScope(cluster, {"CalicoNodeStatus", "TigeraStatus"})
     agents = cluster.resource("v1", "Pod").list(labels="k8s-app in (calico-node,canal)")
     results = [
@@ -166,6 +177,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
+    """The check applies LNT-051 and LNT-052 to the policies of the cluster."""
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"})
     policies = [
         policy

@@ -45,6 +45,13 @@ _check = partial(resource_check, api_version=API_VERSION, controls=controls.NAME
     ],
 )
 def check_limits(tenant: Object) -> Iterator[Problem]:
+    """The check and `k8sha lint` find:
+
+    - owners who can set their own Pod Security level, also by avoiding a `namespaceSelector`;
+    - a quota that is per namespace, or only added up afterwards;
+    - a registry or host pattern that matches other domains, such as `^host.*`, or one that is
+      anchored only at its end.
+    """
     spec = tenant.get("spec") or {}
     options = spec.get("namespaceOptions") or {}
     quotas = spec.get("resourceQuotas") or {}
@@ -181,6 +188,7 @@ def _not_ready(obj: Object) -> Iterator[Problem]:
     causes=[Cause("capsule-not-applied", "broken", "Capsule has not applied {object}")],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
+    """The check finds a Tenant or one of its namespaces that is not ready."""
     yield from _not_ready(tenant)
     for space in value_at(tenant, "status.spaces") or []:
         ready = condition({"status": space}, "Ready")
@@ -206,6 +214,17 @@ def check_status(tenant: Object) -> Iterator[Problem]:
     ],
 )
 def check_configuration(configuration: Object) -> Iterator[Problem]:
+    """The check and `k8sha lint` find:
+
+    - users whom the webhook ignores;
+    - all users as administrators;
+    - a namespace webhook that fails open.
+
+    Capsule lets its users create and patch any namespace, and its webhook confines that to their
+    tenant. The access checks skip this permission if the webhook is registered for all namespaces
+    and fails closed. TEN-NSP-001 tests it with requests. A fix for an object that Capsule generates
+    names the Tenant, because Capsule would revert a change of the object.
+    """
     spec = configuration.get("spec") or {}
     groups = {user["name"] for user in spec.get("users") or [] if user["kind"] == "Group"}
     for group in spec.get("ignoreUserWithGroups") or []:
@@ -244,6 +263,7 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
     causes=[Cause("capsule-not-applied")],
 )
 def check_replication(replication: Object) -> Iterator[Problem]:
+    """The check finds a GlobalTenantResource that is not ready, or is cordoned."""
     if value_at(replication, "spec.cordoned"):
         yield Problem(
             "it is cordoned, so new namespaces do not get its objects",

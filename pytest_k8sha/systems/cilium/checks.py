@@ -51,6 +51,9 @@ _redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requir
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the errors of LNT-045, LNT-047 and LNT-053 in `cilium-config`, the agents and
+    the operator.
+    """
     scope = ClusterScope(cluster, {"DaemonSet", "Deployment"}, settings.CONFIG_MAP)
     require(config_maps := settings.config_maps(scope), f"ConfigMap {settings.CONFIG_MAP}")
     for config_map in config_maps:
@@ -76,6 +79,13 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
+    """The check fails for:
+
+    - an agent that is missing or not ready;
+    - an Envoy that is not ready, or missing although a policy has HTTP rules;
+    - a node without addresses;
+    - a pod that Cilium does not manage, or whose endpoint is stuck.
+    """
     scope = ClusterScope(
         cluster, {"CiliumEndpoint", "CiliumNode", "Pod", *policy_rules.KINDS}, settings.CONFIG_MAP
     )
@@ -120,6 +130,10 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
+    """The check applies LNT-051 and LNT-052 to the policies of the cluster.
+
+    It also fails for a policy that Cilium's operator has marked as invalid.
+    """
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"}, settings.CONFIG_MAP)
     policies = policy_rules.policies_in(scope)
     require(policies, " or ".join(policy_rules.KINDS))
@@ -138,6 +152,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the errors of LNT-053 in Services."""
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)
     require(
         services := list(filter(cluster_mesh.is_annotated, scope.objects("", "Service"))),
@@ -158,6 +173,17 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
     reads=["daemonsets.apps", "deployments.apps"],
 )
 def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
+    """The check fails for:
+
+    - connected clusters with the same name or ID;
+    - a clustermesh-apiserver without a ready replica;
+    - a global Service that no other cluster shares in a global namespace, or whose port names
+      differ.
+
+    The check takes a cluster as connected to another if it has the host alias `NAME.mesh.cilium.io`
+    for it, as Cilium's chart writes for a peer with an IP address. Otherwise, list them under
+    `networks` in the federation plan.
+    """
     local = cluster_mesh.member_of(read_local := cluster_reader(cluster))
     if local is None:
         raise NotEvaluated(

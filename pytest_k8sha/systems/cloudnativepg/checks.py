@@ -61,6 +61,14 @@ RULE = "WAL archiving works, and base backups succeed on schedule"
     ],
 )
 def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check passes if a CloudNativePG Cluster archives its WAL, its last backup succeeded and is
+    not overdue, and it has an active ScheduledBackup with a method that the Cluster is configured
+    for. A Cluster without a ScheduledBackup needs a Backup from the last 8 days. A Cluster that is
+    hibernated, or has no backup configuration, is listed as skipped.
+
+    A backup is *overdue* when it is older than the longest interval of its schedule plus half of
+    that interval (at least 1 h, at most 12 h): 36 h for a daily schedule.
+    """
     judge_clusters(judge, cluster, namespaces)
 
 

@@ -91,6 +91,11 @@ STATE: ObjectRules = {
     ],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if:
+
+    - Clusters share a control plane, its endpoint, an infrastructure object or an etcd prefix;
+    - an API server allows every request.
+    """
     judge_objects(judge, cluster, lint_rules.ISOLATION)
 
 
@@ -113,6 +118,15 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if:
+
+    - a Cluster is not available;
+    - it or one of its parts is paused;
+    - machines are not ready;
+    - a control plane has one machine;
+    - a MachineDeployment has no MachineHealthCheck, or one that never repairs or has stopped
+      repairing. A status of an earlier generation is inconclusive.
+    """
     judge_objects(judge, cluster, lint_rules.AVAILABILITY, STATE)
 
 

@@ -127,6 +127,7 @@ check_exports = _entry_check(
     causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
 def check_synced(cluster: Cluster, judge: Judge) -> None:
+    """The check fails when the condition `Synced` of an entry or a peering is false."""
     objects = [obj for kind in SYNCED for obj in cluster.snapshot.of_kind(GROUP, kind)]
     require(objects, "config entry of Consul")
     for obj in objects:
@@ -159,6 +160,9 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     reads=["deployments.apps"],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
+    """The check fails when fewer than two mesh gateways are ready, although there is one or a peer
+    needs them.
+    """
     read = partial(cluster.snapshot.of_kind, GROUP)
     users = [obj for obj in read("ExportedServices") if entries.exports_to_peers(obj)]
     users += [obj for obj in read("Mesh") if value_at(obj, "spec.peering.peerThroughMeshGateways")]

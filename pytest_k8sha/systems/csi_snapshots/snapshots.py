@@ -42,6 +42,10 @@ READY_TIMEOUT = 3600.0
     causes=[Cause("no-usable-snapshot", "loss", "{object} {lacks|lack} recent, usable snapshots")],
 )
 def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """There must be enough recent snapshots that are ready to use, and their class and its driver must
+    exist. `volumes:` in the restore plan sets the claims, ages and counts. Any other claim that has
+    ever had a snapshot is also checked, against the plan's RPO or a default of 26 h.
+    """
     snapshots(
         judge, cluster, restore_plan.volumes, server_time(cluster), restore_plan.objectives.oldest
     )

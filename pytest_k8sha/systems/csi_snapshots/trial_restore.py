@@ -57,6 +57,10 @@ transient."""
     ],
 )
 def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+    """The check takes a snapshot of each claim in the restore plan, restores it into a new claim in
+    the same namespace, and compares the files as RST-VOL-002 does. It then deletes both, including
+    the underlying disk and snapshot, even if their classes would retain them.
+    """
     restore(judge, cluster, restore_plan.volumes)
 
 

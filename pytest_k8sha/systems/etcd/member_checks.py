@@ -44,6 +44,10 @@ def answered(looks: list[Look]) -> bool:
     ],
 )
 def check_members(cluster: Cluster, judge: Judge) -> None:
+    """The check reads the status, member list, alarms and a quorum read of each etcd member. All
+    members must agree on the leader and the member list. A listed member that does not respond is
+    reported.
+    """
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
         judge.add(judge_members(members))
@@ -119,6 +123,7 @@ def _describe(reply: Look) -> str:
     ],
 )
 def check_voters(cluster: Cluster, judge: Judge) -> None:
+    """Learners do not count as voting members."""
     members = look(cluster.etcd)
     if judge.control(
         any(member.members for member in members), "a member of etcd returns the member list"
@@ -145,6 +150,7 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_space(cluster: Cluster, judge: Judge) -> None:
+    """The database size must be below 80% of the quota."""
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
         judge.add(judge_space(members))

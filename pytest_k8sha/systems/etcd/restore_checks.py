@@ -59,6 +59,10 @@ _drill_check = partial(check, impact="disrupt", controls=CLUSTER_RESTORE, requir
     ],
 )
 def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> None:
+    """The check verifies the SHA-256 trailer, and restores the snapshot into a separate etcd member
+    that listens on sockets in a private folder. `snapshot status` is not enough: it detects neither
+    a changed byte in unused space nor a missing trailer.
+    """
     intact(judge, etcd_snapshot)
 
 
@@ -102,6 +106,12 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
 def check_snapshot_age(
     cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge
 ) -> None:
+    """The snapshot's age is taken from the control-plane Leases inside it, not from the file's
+    timestamp.
+
+    If every kind is encrypted at rest, the origin and age of a snapshot are unknown. Set
+    `etcd.foreign: true` if the origin does not matter.
+    """
     current(judge, cluster, etcd_snapshot, restore_plan.etcd)
 
 
@@ -157,6 +167,19 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     ],
 )
 def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
+    """The checks RST-ETC-003 to RST-ETC-008 share one test restore, on a cluster that k8sha created:
+
+    1. It writes data, takes a snapshot, writes more data, and sends SIGKILL to every etcd member.
+    2. It restores the snapshot with `--bump-revision 1000000000 --mark-compacted`, and restarts the
+       API servers and controllers.
+    3. Before any API server writes, it reads every key from every member (value, create and mod
+       revision, version, lease). It compares the keys with the snapshot, and the snapshot with its
+       source.
+
+    The data directories are swapped by renames that are recorded in the journal. If the run is
+    killed during the swap, `k8sha recover` restores the old data. A cluster that k8sha did not
+    create is never restored.
+    """
     equal(judge, etcd_drill)
 
 
@@ -194,6 +217,9 @@ def equal(judge: Judge, drill: Drill) -> None:
     causes=[Cause("etcd-restore-fails")],
 )
 def check_watches_end(etcd_drill: Drill, judge: Judge) -> None:
+    """The revision must be higher than before the failure, and an earlier watch must get a compaction
+    error.
+    """
     ahead(judge, etcd_drill)
 
 
@@ -275,6 +301,12 @@ def agreeing(judge: Judge, drill: Drill) -> None:
     causes=[Cause("etcd-restore-fails")],
 )
 def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
+    """Each workload in the snapshot must have as many ready pods as before, and new pods must start.
+
+    With a snapshot of another cluster (`foreign: true`), the local nodes replace the original ones.
+    The result is inconclusive if a pod fits on no local node, or if a restored webhook, whose
+    server is not running here, blocks the creation of pods.
+    """
     converging(judge, etcd_drill)
 
 
@@ -355,6 +387,10 @@ def _pod_timed_out(error: K8shaError | None) -> bool:
     ],
 )
 def check_data_loss(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
+    """A ledger shows whether the restored data is unchanged. The RPO is the age of the snapshot in the
+    restore plan. If the plan has none, the check takes its own, which is seconds old. The RPO is
+    then not evaluated, and the data loss is recorded as "RPO with a snapshot that the drill made".
+    """
     little_lost(judge, etcd_drill, restore_plan.objectives)
 
 
@@ -398,6 +434,9 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     causes=[Cause("etcd-restore-misses-objective")],
 )
 def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
+    """A probe measures the RTO. With a snapshot of another cluster (`foreign: true`), it ends when the
+    API serves the objects of the original cluster.
+    """
     soon_back(judge, etcd_drill, restore_plan.objectives)
 
 

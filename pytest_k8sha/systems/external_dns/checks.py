@@ -95,6 +95,9 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     reads=["deployments.apps"],
 )
 def check_records(cluster: Cluster, judge: Judge) -> None:
+    """The check fails when external-dns is not ready, or LNT-061 finds a mistake in its flags, an
+    annotation or a DNSEndpoint.
+    """
     scope = _scope(cluster)
     controllers = records.controllers(scope)
     if not controllers:
@@ -129,6 +132,16 @@ def check_records(cluster: Cluster, judge: Judge) -> None:
     reads=["deployments.apps"],
 )
 def check_shared_zones(fleet_overview: Overview, judge: Judge) -> None:
+    """The check fails when:
+
+    - two clusters in one zone have the same `--txt-owner-id`, and delete or overwrite each other's
+      records;
+    - they publish one name without separate set identifiers, with different routing policies, or
+      both as `PRIMARY`.
+
+    Two controllers share a zone unless their provider, `--domain-filter` or zone filters tell them
+    apart. The check does not ask the provider.
+    """
     judge_shared(judge, _publishers(judge, fleet_overview))
 
 
@@ -242,6 +255,9 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:
+    """The check fails when a name that has a set identifier, or that several clusters publish, has a
+    TTL of the RTO or more. The RTO is that of the failover plan.
+    """
     publishers = _publishers(judge, fleet_overview)
     path = _k8sha.failover_plan
     if path is None:

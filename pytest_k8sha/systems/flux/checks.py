@@ -52,6 +52,7 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
 
 
@@ -66,6 +67,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """An object without a status, or with that of an earlier generation, is inconclusive."""
     rules = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)
     judge_objects(judge, cluster, rules, "Kustomization, HelmRelease or GitRepository")
 

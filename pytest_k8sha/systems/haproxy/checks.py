@@ -32,6 +32,13 @@ if TYPE_CHECKING:
     reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check applies the linter's rules to the file of a HAProxy that runs in a Deployment,
+    DaemonSet or StatefulSet. It fails on errors, on a single API server, and on a health check of
+    the port alone.
+
+    An empty file is inconclusive. A file that is a template, and a ConfigMap that does not exist,
+    are listed as skipped.
+    """
     judge_files(cluster, namespaces, judge, FORMAT, warnings={"one-server", "port-check-only"})
 
 

@@ -54,6 +54,9 @@ def modes(configuration: Object) -> dict[str, str]:
     ],
 )
 def check_propagation(configuration: Object) -> Iterator[Problem]:
+    """The check and `k8sha lint` find NetworkPolicies or LimitRanges that are not propagated, and
+    ResourceQuotas that are copied.
+    """
     configured = modes(configuration)
     for resource in ("networkpolicies", "limitranges"):
         if configured.get(resource) not in {"Propagate", "AllowPropagate"}:
@@ -102,6 +105,12 @@ def _condition_problem(entry: Object) -> Problem:
     causes=[Cause("hnc-not-applied", "broken", "HNC has not applied {object}")],
 )
 def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
+    """The check finds:
+
+    - a condition of a hierarchy;
+    - an anchor without its namespace;
+    - a hierarchical quota that is not enforced.
+    """
     labels = {
         name_of(namespace): labels_of(namespace)
         for namespace in cluster.snapshot.current("v1", "Namespace")

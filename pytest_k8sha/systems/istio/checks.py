@@ -42,6 +42,10 @@ if TYPE_CHECKING:
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io", "secrets"],
 )
 def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check reports the errors of the linter's Istio rules in VirtualServices, Gateways and
+    ServiceEntries. On a cluster, a missing Gateway, Service or subset is an error too. In a cluster
+    with remote secrets, Services and pods may be elsewhere, and do not count as missing.
+    """
     scope = scope_of(cluster)
     try:
         scope.has_peers = bool(remote_secrets(cluster))
@@ -70,6 +74,9 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check passes if each injected fault is limited to callers with a header, a query parameter,
+    a label or a namespace.
+    """
     judge_kinds(
         scope_of(cluster),
         judge,
@@ -97,6 +104,9 @@ def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
     ],
 )
 def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check reports the errors of the linter's Istio rules in AuthorizationPolicies and
+    RequestAuthentications. On a cluster, a missing AuthorizationPolicy is an error too.
+    """
     judge_kinds(scope_of(cluster), judge, request, ["AuthorizationPolicy", "RequestAuthentication"])
 
 
@@ -118,7 +128,12 @@ def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     ],
 )
 def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
-    """Of several policies at one level, the oldest applies. An exception for single ports counts as intended."""
+    """Of several policies at one level, the oldest applies. An exception for single ports counts as
+    intended.
+
+    The mTLS mode of each pod with a proxy must be `STRICT`. Exceptions for single ports are
+    accepted.
+    """
     scope = scope_of(cluster)
     members = [pod for pod in selected(scope.objects("", "Pod"), request) if _is_member(pod)]
     require(members, "pod with an Istio proxy")

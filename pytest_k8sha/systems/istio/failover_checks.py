@@ -27,6 +27,9 @@ if TYPE_CHECKING:
     causes=[Cause("istio-no-failover", "loss", "{object} cannot fail over to another locality")],
 )
 def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """The check reports the errors of the linter's Istio rules in DestinationRules. Outlier detection
+    counts only for the subset or port to which it applies.
+    """
     judge_kinds(scope_of(cluster), judge, request, ["DestinationRule"])
 
 
@@ -48,6 +51,9 @@ def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
     ],
 )
 def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
+    """The check passes if each east-west gateway has an external address, and a Gateway has the mode
+    `AUTO_PASSTHROUGH`.
+    """
     services = cluster.resource("v1", "Service").list(labels=NETWORK)
     services = [
         s

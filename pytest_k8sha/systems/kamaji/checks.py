@@ -72,6 +72,13 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     ],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if:
+
+    - two control planes share a schema, in one DataStore or in two with a common endpoint;
+    - NATS serves several;
+    - a DataStore has a password or key inline;
+    - an API server allows every request.
+    """
     judge_objects(judge, cluster, lint_rules.ISOLATION)
 
 
@@ -99,6 +106,12 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if:
+
+    - a control plane has one replica, is not ready or blocks writes;
+    - its DataStore is missing, not ready or invalid;
+    - its address ranges are inconsistent. Ready replicas are read from the Deployment.
+    """
     judge_objects(judge, cluster, lint_rules.AVAILABILITY, {lint_rules.CONTROL_PLANE: [_status]})
 
 

@@ -133,6 +133,7 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
     judge_objects(judge, cluster, RULES, "policy of Karmada")
 
 
@@ -149,6 +150,11 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """If the health of a binding is Unknown, a Deployment, StatefulSet or DaemonSet is inconclusive,
+    and any other kind is skipped.
+
+    An object without a status, or with that of an earlier generation, is inconclusive.
+    """
     reason = cluster.client.discovery.unavailable.get("cluster.karmada.io/v1alpha1")
     if reason:
         judge.inconclusive(
@@ -178,7 +184,11 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_eviction(cluster: Cluster, judge: Judge) -> None:
-    """The flags of the controller manager are not on the hub; FLT-FED-003 proves that they are set."""
+    """The flags of the controller manager are not on the hub; FLT-FED-003 proves that they are set.
+
+    A policy that tolerates the taints without a time limit fails if it sets
+    `spec.failover.cluster`, and is skipped otherwise.
+    """
     scope = scope_of(cluster)
     policies = [policy for kind in PROPAGATION for policy in scope.objects(POLICY, kind)]
     policies = [

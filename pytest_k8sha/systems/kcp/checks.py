@@ -56,6 +56,11 @@ def _status(obj: Object, _: Scope) -> Iterator[Finding]:
     ],
 )
 def check_workspaces(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if:
+
+    - a Workspace or APIBinding is not ready;
+    - a binding accepts a claim on all Secrets or role bindings.
+    """
     judge_objects(judge, cluster, RULES, {WORKSPACE: [_status], API_BINDING: [_status]})
 
 

@@ -28,6 +28,13 @@ if TYPE_CHECKING:
     reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check applies the linter's rules to the file of a Keepalived that runs in a Deployment,
+    DaemonSet or StatefulSet. It fails on errors, and on an address that does not depend on the
+    proxy. A keepalived.conf with `include`, `@HOST` or `$NAME=` lines is inconclusive.
+
+    An empty file is inconclusive. A file that is a template, and a ConfigMap that does not exist,
+    are listed as skipped.
+    """
     warnings = {"nothing-tracked", "weight-without-preemption"}
     judge_files(cluster, namespaces, judge, FORMAT, warnings)
 

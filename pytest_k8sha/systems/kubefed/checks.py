@@ -75,6 +75,7 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
     judge_objects(judge, cluster, RULES, "federated object")
 
 
@@ -91,6 +92,10 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """Each federated object must also be in a federated namespace.
+
+    An object without a status, or with that of an earlier generation, is inconclusive.
+    """
     rules = {(CORE, "KubeFedCluster"): _member} | {(TYPES, kind): _propagation for kind in KINDS}
     judge_objects(judge, cluster, rules, "KubeFedCluster or federated object")
 

@@ -55,6 +55,12 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
+    """The check finds:
+
+    - a Server whose pods lack a proxy or its port;
+    - an authorization that refers to a missing object, unless Linkerd's chart made it for an
+      extension that is not installed.
+    """
     scope = Scope(cluster.snapshot.of_kind)
     servers = scope.objects(GROUP, "Server")
     policies = [
@@ -137,6 +143,10 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
     ],
 )
 def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
+    """The check finds the mistakes of LNT-043 in routes, such as weights that are all 0 or a backend
+    with a port that its Service lacks. It also finds a weighted backend that does not exist, and a
+    route that its parent did not accept.
+    """
     scope = Scope(cluster.snapshot.of_kind)
     kinds = (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE)
     objects = [obj for kind in kinds for obj in scope.objects(*kind)]
@@ -191,6 +201,9 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
     ],
 )
 def check_links(cluster: Cluster, judge: Judge) -> None:
+    """The check finds a Link without credentials, a selector, or the details of its gateway. It also
+    finds a Service that failed to mirror, and a mirror without a Link or a ready endpoint.
+    """
     scope = Scope(cluster.snapshot.of_kind)
     all_links = scope.objects(links.GROUP, "Link")
     services = scope.objects("", "Service")

@@ -37,6 +37,9 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
     ],
 )
 def check_placement(cluster: Cluster, judge: Judge) -> None:
+    """Replicas may be in one zone only if no other zone has a node for one. Soft anti-affinity for
+    nodes fails.
+    """
     volumes = cluster.snapshot.current(API_VERSION, "Volume")
     if not volumes:
         raise NotEvaluated("there is no Volume")

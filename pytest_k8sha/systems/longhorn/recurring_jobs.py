@@ -71,7 +71,19 @@ ENABLED = "enabled"
     ],
 )
 def judge_volumes(judge: Judge, cluster: Cluster) -> None:
-    """Checks every Longhorn volume. Raises `NotEvaluated` without a volume, and on a cluster without Longhorn."""
+    """Checks every Longhorn volume. Raises `NotEvaluated` without a volume, and on a cluster
+    without Longhorn.
+
+    Each volume needs a recurring job that creates backups or snapshots. Backups also need an
+    available BackupTarget, a newest Backup that did not fail, and a `lastBackupAt` that is not
+    overdue.
+
+    Longhorn's snapshot jobs are evaluated by the volumes that they select, not by the results of
+    their runs.
+
+    A backup is *overdue* when it is older than the longest interval of its schedule plus half of
+    that interval (at least 1 h, at most 12 h): 36 h for a daily schedule.
+    """
     jobs = cluster.resource(API_VERSION, "RecurringJob").list()
     volumes = cluster.resource(API_VERSION, "Volume").list()
     if not volumes:

@@ -221,6 +221,9 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
     ],
 )
 def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The check fails when, for longer than `propagation.within`, a ServiceImport lists a cluster that
+    is down or does not export the service, or omits one that does.
+    """
     judge_imports(judge, fleet_overview, federation_plan)
 
 

@@ -57,6 +57,13 @@ _ANNOUNCE_REMEDY = (
     reads=["daemonsets.apps", "endpointslices.discovery.k8s.io"],
 )
 def check_pools(cluster: Cluster, judge: Judge) -> None:
+    """The check fails when a MetalLB pool is invalid, overlaps another, contains a node, or is not
+    advertised. It also fails when a pending Service requests an address or a pool that does not
+    exist.
+
+    With MetalLB 0.15 or later, it also fails when no speaker reports that it announces a Service
+    with a ready endpoint, or when MetalLB reports that it rejects its configuration.
+    """
     scope = Scope(cluster.snapshot.of_kind)
     pools = scope.objects(GROUP, "IPAddressPool")
     require(pools, "IPAddressPool")

@@ -62,6 +62,7 @@ MINIO = (_TENANTS,)
     ],
 )
 def check_tenants(tenant: Object) -> list[Problem]:
+    """Each pool needs four servers."""
     return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)
 
 

@@ -52,6 +52,30 @@ REMEDIES = Remedies(
 def check_server_loss(
     cluster: Cluster, namespaces: list[str], demands: Thresholds, private_folder: Path, judge: Judge
 ) -> None:
+    """The check asks the servers for their erasure sets. Within the time limit of the `objects`
+    experiment (60 s), reads and writes must succeed with one server lost, and after the restart.
+    With four or more servers it also stops a second one. Reads and writes must then succeed if they
+    still have their quorum.
+
+    Every acknowledged object must keep its hash, in each phase that has a read quorum. Four drives
+    with the default parity EC:2 need three drives for a write and two for a read. With two servers
+    lost, refused writes are therefore correct, and lost objects are not. Your own clients see the
+    same outage, for about a minute.
+
+    - No server is stopped if a drive is offline or healing (inconclusive). The check also fails at
+      once for a single server, for independent servers behind one Service, and for drives on an
+      `emptyDir` or the container's file system.
+    - The fault uses only the Kubernetes API. It appends `@stopped-by-k8sha` to the image name in
+      the pod, so the kubelet stops the container and cannot start it. The server gets a SIGTERM,
+      and keeps its volumes. With `imagePullPolicy: Always`, the restart pulls the image again, so
+      pin its version first.
+    - Credentials stay in the container, where `mc` runs with the server's root user. If the image
+      has no `mc`, the check is inconclusive.
+    - The test bucket has a random name that starts with `k8sha-`. It is removed at the end. After a
+      SIGKILL, `k8sha recover` removes it and restores the image names.
+    - A server that hangs is not tested. It can block downloads, because MinIO waits 30 s for its
+      drive on each one. A liveness probe on `/minio/health/live` restarts such a server.
+    """
     lose_servers(cluster, judge, namespaces, demands["objects"].within, private_folder)
 
 

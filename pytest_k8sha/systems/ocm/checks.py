@@ -106,6 +106,7 @@ _STATUS_RULES = {
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
+    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
     judge_objects(judge, cluster, RULES, "Placement or work")
 
 
@@ -120,6 +121,14 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
+    """Each cluster must be accepted and available, and each Placement satisfied. Each work must be
+    applied and not degraded, and each rollout must have reached all selected clusters.
+
+    A Deployment in a work passes without ready pods, unless `conditionRules` report it as
+    `Degraded`. A `Complete` work, such as a Job, passes even if its objects are deleted.
+
+    An object without a status, or with that of an earlier generation, is inconclusive.
+    """
     judge_objects(judge, cluster, _STATUS_RULES, "ManagedCluster, Placement or work")
 
 

@@ -30,7 +30,21 @@ if TYPE_CHECKING:
     reads=["validatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_webhook(judge: Judge, cluster: Cluster) -> None:
-    """Polaris has no API of its own, and is recognized by the name of its webhook."""
+    """Polaris has no API of its own, and is recognized by the name of its webhook.
+
+    TEN-PLR-001 and `k8sha lint` read the flags of the Polaris webhook, its ConfigMap and its
+    registration. They report:
+
+    - the annotation `polaris.fairwinds.com/exempt`, unless a flag disallows it. TEN-POL-006 also
+      tries it with dry runs.
+    - exemptions without a namespace, which match any workload whose name starts alike.
+    - checks for privileges and host access whose severity is not `danger`, and so only warn.
+    - workload kinds that the webhook does not see, because it skips their pods.
+    - misspelt checks and severities, and settings that only work as flags.
+
+    Polaris has no API of its own, so the check lists the cluster's webhooks to find
+    `polaris.fairwinds.com`.
+    """
     registered = [
         (configuration, webhook)
         for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration")

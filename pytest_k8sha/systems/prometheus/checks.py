@@ -91,6 +91,7 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> No
     ],
 )
 def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check reports the errors that the linter's Prometheus rules find in PrometheusRules."""
     from pytest_k8sha.systems.prometheus import operator_rules  # loads the PromQL parser
 
     scope = _scope(cluster)
@@ -116,6 +117,9 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     ],
 )
 def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check fails if no server selects a rule or monitor, or a monitor has no target or names the
+    wrong port.
+    """
     from pytest_k8sha.systems.prometheus import operator_rules
 
     scope = _scope(cluster)
@@ -152,6 +156,9 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     ],
 )
 def check_redundancy(prometheus: Object) -> Iterator[Problem]:
+    """The check fails if a Prometheus has one replica, or loses its data with its pod: it has no
+    volume, no remote write and no Thanos sidecar with object storage.
+    """
     spec = prometheus.get("spec") or {}
     if spec.get("replicas", 1) == 1:
         remedy = "set spec.replicas to 2; the readers of its series must then drop the label prometheus_replica"
@@ -182,6 +189,9 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     ],
 )
 def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+    """The check fails if a Prometheus or ThanosRuler is not available or not reconciled, or has alerts
+    but no Alertmanager.
+    """
     from pytest_k8sha.systems.prometheus import operator_rules
 
     scope = _scope(cluster)

@@ -76,6 +76,9 @@ def amounts(limit: Object | None) -> dict[str, Fraction]:
     causes=[Cause("rancher-quota-invalid", "broken", "{object} {has|have} an invalid quota")],
 )
 def check_project(project: Object) -> Iterator[Problem]:
+    """The check and `k8sha lint` find a project quota with unknown or unpaired resources, or that is
+    smaller than a namespace's default.
+    """
     for field in (TOTAL, SHARE):
         for key, amount in (value_at(project, field) or {}).items():
             if key not in {*RESOURCES, "extended"}:
@@ -153,7 +156,11 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
     ],
 )
 def check_namespaces(judge: Judge, cluster: Cluster) -> None:
-    """Compares the namespaces with their Projects only on the cluster that has them."""
+    """Compares the namespaces with their Projects only on the cluster that has them.
+
+    The check finds a namespace whose project is missing or misnamed, or whose quota is missing or
+    does not fit. `k8sha lint` checks only the annotation.
+    """
     existing = (n for n in cluster.snapshot.current("v1", "Namespace") if not is_being_deleted(n))
     namespaces = [n for n in existing if PROJECT in {*annotations_of(n), *labels_of(n)}]
     require(namespaces, "namespace in a Rancher project")

@@ -45,6 +45,9 @@ _check = partial(
     ],
 )
 def check_ceph(cluster: Cluster, judge: Judge) -> None:
+    """Ceph needs 3 monitors and 2 managers, none of which may share a node. Each pool needs 3 copies
+    or 2 coding chunks, and must not have `failureDomain: osd`. The status must be `HEALTH_OK`.
+    """
     judge_all(judge, cluster, CEPH)
 
 
@@ -63,6 +66,13 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
+    """Each copy or chunk of a pool needs a host or zone with a ready OSD. A quorum of monitors must
+    remain after the loss of any node. If the OSDs span three zones, the monitors and pools must
+    also survive the loss of one.
+
+    The check counts OSDs by the labels of their pods, and does not see CRUSH rules that were
+    changed in Ceph itself.
+    """
     cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")
     if not cephs:
         raise NotEvaluated("there is no CephCluster")

@@ -123,6 +123,9 @@ def _lock_of(bucket: S3, item: Item) -> Retention | str:
     causes=[Cause("stored-backup-too-old", "loss", "{object} {has|have} no recent backup")],
 )
 def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
+    """The age is measured by the store's own clock. If the clock skew between the store and this
+    machine exceeds the maximum age, the result is inconclusive.
+    """
     table(judge, object_stores)
     fresh(judge, object_stores)
 
@@ -168,6 +171,9 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     ],
 )
 def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
+    """The size is compared with the minimum in the plan and with the usual size, which is the largest
+    median of any ten consecutive backups.
+    """
     large(judge, object_stores)
 
 
@@ -281,6 +287,11 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     ],
 )
 def check_protection(object_stores: list[StoredBackups], judge: Judge) -> None:
+    """With `locked: true`, the bucket's default retention and the newest backup's own must last for
+    the whole retention period. Reading the latter needs `s3:GetObjectRetention`. A privileged user
+    can bypass a lock in GOVERNANCE mode. The result says so, and `compliance_mode: true` makes it a
+    failure.
+    """
     protected(judge, object_stores)
 
 

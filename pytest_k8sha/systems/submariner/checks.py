@@ -90,6 +90,10 @@ def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[O
     ],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
+    """The check fails when there is not exactly one active gateway, there is no passive one, or one
+    reports a failure or has stopped reporting. A gateway has stopped reporting if its timestamp is
+    more than 20 s old and does not change in another 20 s.
+    """
     gateways = cluster.snapshot.of_kind(GROUP, "Gateway")
     # A broker needs none.
     require(gateways or cluster.snapshot.of_kind(GROUP, "Submariner"), "Gateway")
@@ -127,6 +131,10 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_connections(cluster: Cluster, judge: Judge) -> None:
+    """The check is inconclusive for a tunnel without health checks, which Submariner reports as
+    connected even if it carries no packet. The health check runs between the gateway nodes, so it
+    does not show that pods on other nodes reach the tunnel.
+    """
     scope = Scope(cluster.snapshot.of_kind)
     clusters = scope.objects(GROUP, "Cluster")
     gateways = scope.objects(GROUP, "Gateway")

@@ -37,6 +37,10 @@ _check = partial(resource_check, api_version=API, kind=KIND, controls=controls.N
     ],
 )
 def check_spec(tenant: Object) -> Iterator[Problem]:
+    """The check finds invalid amounts and fields that contradict each other, also in `k8sha lint`.
+
+    The check reads every Tenant of a cluster, and needs no tenancy model.
+    """
     spec = normalized(tenant, ()).get("spec") or {}
     field = "spec.resourceQuota" if has_handbook_schema(tenant) else "spec.quota"
     if not spec.get("quota"):
@@ -103,6 +107,7 @@ def _security(security: Object) -> Iterator[Problem]:
     ],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
+    """The check reads every Tenant of a cluster, and needs no tenancy model."""
     if is_being_deleted(tenant):
         raise NotEvaluated("it is being deleted")
 

@@ -60,6 +60,9 @@ def check_ruler(ruler: Object) -> Iterator[Problem]:
     ],
 )
 def check_external_labels(prometheus: Object) -> Iterator[Problem]:
+    """The check fails if a Prometheus with a Thanos sidecar has no external labels for its cluster or
+    its replicas.
+    """
     spec = prometheus.get("spec") or {}
     if spec.get("thanos") is None:
         raise NotEvaluated("it has no Thanos sidecar")

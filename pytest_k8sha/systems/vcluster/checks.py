@@ -83,6 +83,14 @@ def _network_gaps(
     reads=["secrets"],
 )
 def check_confinement(judge: Judge, cluster: Cluster) -> None:
+    """The check fails if a vcluster has no Pod Security level, no quota, or no NetworkPolicy that
+    isolates its pods. It also fails if its values let the guest create PersistentVolumes,
+    StorageClasses, PriorityClasses or NetworkPolicies on the host, change its nodes, or resolve its
+    Services.
+
+    vcluster has no API group, so it is recognized in the list of Services. The values are read from
+    the Secret `vc-config-NAME`.
+    """
     for namespace, name in _vclusters(cluster):
         subject = _ref(namespace, name)
         try:
@@ -164,6 +172,14 @@ def _open_gaps(
     ],
 )
 def check_control_plane(judge: Judge, cluster: Cluster) -> None:
+    """The check fails for a vcluster if:
+
+    - its control plane has one replica;
+    - its etcd has fewer than three members or no volume;
+    - the host's NetworkPolicies block the host's API, the guest's API or the guest's DNS;
+    - its control plane or etcd is older than five minutes, and has too few ready replicas to lose
+      one.
+    """
     for namespace, name in _vclusters(cluster):
         subject = _ref(namespace, name)
         workloads = {

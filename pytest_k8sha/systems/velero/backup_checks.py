@@ -65,6 +65,14 @@ _check = partial(check, impact="observe", controls=BACKUP)
 def check_complete(
     cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
 ) -> None:
+    """The phase `Completed` is not enough. The archive is read object by object, with the same rules
+    for paths and links as a manifest backup, and compared with the cluster. An object that changed
+    after the backup started only has to be present. An unreadable archive fails.
+
+    Unless `backup:` names a backup, the newest finished one is checked. A full backup is preferred
+    to a newer backup of only a few kinds, such as an hourly backup of Secrets, as long as `max_age`
+    allows it.
+    """
     complete(judge, cluster, velero_backup, velero_plan)
 
 
@@ -143,6 +151,11 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
 def check_status(
     cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
 ) -> None:
+    """The check reads the backup's phase, errors and expiration, and its age by Velero's clock, whose
+    skew is measured. Velero must have validated the storage location within the last hour, or three
+    validation intervals if that is longer. A VolumeSnapshotLocation has no status, so it is not
+    checked.
+    """
     sound(judge, cluster, velero_backup, velero_plan)
 
 
@@ -298,6 +311,13 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     ],
 )
 def check_schedules(cluster: Cluster, velero_plan: VeleroPlan, judge: Judge) -> None:
+    """A schedule must not exclude anything that must be restored, either directly or through its
+    resource policy.
+
+    A resource policy that the Velero server adds to every backup
+    (`--global-backup-volume-policies-configmap`) is not considered for schedules. Its exclusions
+    are visible in the backup.
+    """
     scheduled(judge, cluster, velero_plan)
 
 

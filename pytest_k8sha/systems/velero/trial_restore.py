@@ -83,6 +83,22 @@ def check_restore(
     restore_plan: Plan,
     judge: Judge,
 ) -> None:
+    """To calculate the expected objects, the check applies the namespace mapping and the resource
+    modifiers itself. The restored application really starts, alongside the original and with its
+    Secrets.
+
+    - Objects with effects outside their namespace are not restored. These are Ingresses and other
+      routes, DNS names and certificates, Services with an external address, objects that start work
+      on their own such as CronJobs, and objects that represent external resources, such as an Argo
+      CD Application or a cloud database, which the cleanup would delete. If your namespaces contain
+      other kinds like these, list them in `excluded`.
+    - A claim is restored only if the restore creates a new volume for it. Otherwise it could bind
+      to the application's own disk.
+    - On clusters that run pods, each volume is compared with its source, file by file. A file that
+      has not changed since the backup started must have the same content, mode, owner and
+      modification time. The restored application may rewrite fewer than half of these files, and
+      must leave none empty. Otherwise the check is inconclusive. Restore hooks must not fail.
+    """
     in_time(judge, restores(judge, cluster, velero_backup, velero_plan), restore_plan.objectives)
 
 
@@ -195,6 +211,11 @@ def check_restore_elsewhere(
     private_folder: Path,
     judge: Judge,
 ) -> None:
+    """With `newCluster`, a Velero server on this machine restores into a new local cluster. CRDs,
+    classes and roles must also be restored. Volumes and Velero's own objects are skipped, and
+    restore hooks are not tested. With `otherCluster`, that cluster's own Velero restores into
+    scratch namespaces. The original cluster is only read.
+    """
     if velero_plan.other_cluster:
         elapsed = restores(judge, other_cluster, velero_backup, velero_plan, source=cluster)
     else:

@@ -41,6 +41,9 @@ PLACE = "/k8sha/volume"
     causes=[Cause("velero-backup-incomplete")],
 )
 def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
+    """The check finds volumes that would be empty after a restore. It reads the backup's `volumeinfo`
+    file. Velero versions before 1.13 do not write it, so their backups are inconclusive.
+    """
     judge_volume_data(judge, velero_backup, velero_plan)
 
 
