@@ -6,6 +6,7 @@ imports no client, no YAML and no HTTP.
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -79,4 +80,4 @@ def __dir__() -> list[str]:
     return sorted([*__all__, "__version__"])
 
 
-_compat.install()
+_compat.install(sys.modules[__name__])

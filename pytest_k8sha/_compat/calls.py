@@ -1,4 +1,8 @@
-"""Translates calls with an earlier signature. Each function gets the current method first, and then the arguments."""
+"""The adapters that `members.MEMBERS` refers to as ``:NAME``.
+
+An adapter for a member that was removed is added to the class as it is. An adapter for a method whose signature has
+changed gets the current method first, and then the arguments of the call.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,37 @@ from functools import cached_property
 from importlib import import_module
 from operator import attrgetter
 from typing import Any
+
+from pytest_k8sha._compat.deprecation import warn
+
+REPLACEMENTS = {
+    "field_path_source": "the FieldPath itself",
+    "finding_effective_severity": "Finding.severity or Finding.rule.severity",
+    "finding_field": "Finding.location.field",
+    "finding_file": "Finding.location.source.file",
+    "finding_line": "Finding.location.source.line",
+    "finding_message": "Finding.seen",
+    "finding_node": "Finding.location.source.node",
+    "finding_ok": "Finding.is_passed or Finding.is_failed",
+    "finding_open": "Finding.is_inconclusive",
+    "gateway_on": "Gateway.all_of",
+    "location_at_line": "Location.source.at_line",
+    "location_container": "Location.source.container",
+    "location_node": "Location.source.node",
+    "location_obj": "Location.source.obj",
+    "location_path": "Location.source.path",
+    "notified": "its attribute notified",
+    "objective_text": "its attribute objective_text",
+    "recorder": "its attribute recorder",
+    "row_clusters": "Row.cells",
+    "row_verdicts": "Row.group.results",
+    "runs_in": "pytest_k8sha.rules.workloads.singletons.runs_in",
+    "session_told": "Session.reported_clusters",
+    "threshold": "its attribute threshold",
+    "timeline_demands": "Timeline.objective",
+    "timeout": "its attribute timeout",
+}
+"""What the warning recommends, by the adapter of a removed member."""
 
 notified = property(attrgetter("notified"))
 timeout = property(attrgetter("timeout"))
@@ -40,6 +75,7 @@ def gateway(init: Any, self: Any, name: Any, connect: Any) -> None:
         init(self, name, connect)
         return
 
+    warn("Gateway(name, connect)", "Gateway.all_of")
     module = _current("clusters.kube.etcd")
     etcd = module.Etcd(module.EtcdAccess((name,)), module.Impact.OBSERVE)
     vars(etcd)["_connection"] = lambda _url, timeout: connect(timeout)
@@ -63,21 +99,17 @@ def tenant_connections(
     *,
     not_understood: Any,
 ) -> None:
+    """``not_understood`` has become a part of the rules."""
     policy = _current("rules.tenancy.network.unevaluated").Unevaluated
-    listed = {(each.name, each.namespace) for each in rules.unevaluated}
-    added = [
-        policy(name, ns)
-        for ns, names in not_understood.items()
-        for name in names
-        if (name, ns) not in listed
-    ]
-    init(
-        self,
-        tenants,
-        replace(rules, unevaluated=[*rules.unevaluated, *added]),
-        reachability,
-        on_host_network,
-    )
+    known = {(each.name, each.namespace) for each in rules.unevaluated}
+
+    unevaluated = list(rules.unevaluated)
+    for namespace, names in not_understood.items():
+        for name in names:
+            if (name, namespace) not in known:
+                unevaluated.append(policy(name, namespace))
+
+    init(self, tenants, replace(rules, unevaluated=unevaluated), reachability, on_host_network)
 
 
 def row(

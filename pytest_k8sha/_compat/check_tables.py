@@ -12,16 +12,15 @@ READS = tuple(
 
 
 def _lint_rules(suite: str) -> dict[str, dict[str, object]]:
+    """Returns the rules that the linter runs, by the suite's file that lists them and by id."""
     rules = {spec.id: spec.on_manifests for spec in bundled_checks().values() if spec.on_manifests}
-    files = {
-        path.name: catalogue.ID_PATTERN.findall(path.read_text())
-        for path in bundled("suites", suite).glob("*.py")
-    }
-    return {
-        name: {id_: rules[id_] for id_ in ids if id_ in rules}
-        for name, ids in files.items()
-        if rules.keys() & ids
-    }
+
+    by_file: dict[str, dict[str, object]] = {}
+    for path in bundled("suites", suite).glob("*.py"):
+        for check_id in catalogue.ID_PATTERN.findall(path.read_text()):
+            if check_id in rules:
+                by_file.setdefault(path.name, {})[check_id] = rules[check_id]
+    return by_file
 
 
 AVAILABILITY = _lint_rules("availability")

@@ -7,12 +7,14 @@ from typing import Any
 
 def denying(cluster: Any, namespace: str, direction: str) -> list[str]:
     """The names of the default-deny NetworkPolicies of a namespace for one direction."""
-    return [
-        policy["metadata"]["name"]
-        for policy in cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list(namespace)
-        if direction in (policy["spec"].get("policyTypes") or ["Ingress"])
-        and not (policy["spec"].get("podSelector") or policy["spec"].get(direction.lower()))
-    ]
+    names = []
+    for policy in cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list(namespace):
+        spec = policy["spec"]
+        if direction not in (spec.get("policyTypes") or ["Ingress"]):
+            continue
+        if not spec.get("podSelector") and not spec.get(direction.lower()):
+            names.append(policy["metadata"]["name"])
+    return names
 
 
 def unmanaged_groups(inventory: Any) -> dict[str, list[Any]]:

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import wraps
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from types import FunctionType, ModuleType
+from typing import Any
 
+from pytest_k8sha._compat.deprecation import warn
 from pytest_k8sha._compat.parameters import PARAMETERS
-
-if TYPE_CHECKING:
-    from types import ModuleType
 
 MEMBERS = {
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
@@ -96,63 +95,180 @@ class still has the member, that function handles the calls that fit its earlier
 
 
 def restore(module: ModuleType, name: str) -> None:
-    """Applies both tables to a module. ``name`` omits the package prefix."""
+    """Applies `MEMBERS` and `PARAMETERS` to a module. ``name`` omits the package prefix."""
     for path, current in MEMBERS.get(name, {}).items():
-        owner, member = _owner(module, path)
-        if not current.startswith(":"):
-            setattr(owner, member, vars(owner)[current])
-            continue
-
-        earlier = getattr(import_module("pytest_k8sha._compat.calls"), current[1:])
-        setattr(
-            owner,
-            member,
-            _overloaded(getattr(owner, member), earlier) if hasattr(owner, member) else earlier,
-        )
+        _restore_member(module, path, current)
 
     for entry in PARAMETERS.get(name, "").split():
-        paths, _, renames = entry.removesuffix(")").partition("(")
+        paths, _, pairs = entry.removesuffix(")").partition("(")
+        renames = dict(pair.split("=") for pair in pairs.split(","))
         for path in paths.split(","):
-            _rename(*_owner(module, path), dict(pair.split("=") for pair in renames.split(",")))
+            owner, member = _owner(module, path)
+            _accept_earlier_parameters(owner, member, path, renames)
+
+    if name == "rules.judge":
+        module.Judge.__init_subclass__ = classmethod(_keep_judge_overrides)
 
 
 def _owner(module: ModuleType, path: str) -> tuple[Any, str]:
-    cls, _, member = path.rpartition(".")
-    return getattr(module, cls) if cls else module, member
+    """Returns the class or module that has ``Class.member`` or ``function``, and the name in it."""
+    class_name, _, member = path.rpartition(".")
+    owner = getattr(module, class_name) if class_name else module
+    return owner, member
 
 
-def _rename(owner: Any, member: str, names: dict[str, str]) -> None:
+def _restore_member(module: ModuleType, path: str, current: str) -> None:
+    owner, member = _owner(module, path)
+    if not current.startswith(":"):
+        renamed = _deprecated(vars(owner)[current], path, f"{owner.__name__}.{current}")
+        setattr(owner, member, renamed)
+        return
+
+    calls = import_module("pytest_k8sha._compat.calls")
+    adapter_name = current.removeprefix(":")
+    adapter = getattr(calls, adapter_name)
+    if hasattr(owner, member):
+        setattr(owner, member, _overloaded(getattr(owner, member), adapter, path))
+    else:
+        setattr(owner, member, _deprecated(adapter, path, calls.REPLACEMENTS.get(adapter_name, "")))
+
+
+def _deprecated(member: Any, earlier: str, replacement: str) -> Any:
+    """Returns a class member that behaves like ``member``, and warns when it is used."""
+    if isinstance(member, FunctionType):
+
+        @wraps(member)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            warn(earlier, replacement)
+            return member(*args, **kwargs)
+
+        return call
+
+    if isinstance(member, classmethod | staticmethod):
+        return type(member)(_deprecated(member.__func__, earlier, replacement))
+    if hasattr(member, "__set__"):
+        return _DeprecatedProperty(member, earlier, replacement)
+    return _DeprecatedAttribute(member, earlier, replacement)
+
+
+class _DeprecatedAttribute:
+    """A cached property or a class attribute under an earlier name. An instance can replace it with its own value."""
+
+    def __init__(self, member: Any, earlier: str, replacement: str) -> None:
+        self._member = member
+        self._earlier = earlier
+        self._replacement = replacement
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        if (
+            instance is not None
+        ):  # tools such as `inspect` and `mock` read every attribute of a class
+            warn(self._earlier, self._replacement)
+        if hasattr(self._member, "__get__"):
+            return self._member.__get__(instance, owner)
+        return self._member
+
+
+class _DeprecatedProperty(_DeprecatedAttribute):
+    """A property or a slot under an earlier name."""
+
+    def __set__(self, instance: object, value: object) -> None:
+        warn(self._earlier, self._replacement)
+        self._member.__set__(instance, value)
+
+
+def _keep_judge_overrides(subclass: Any) -> None:
+    """Lets a subclass of `Judge` that overrides ``bad`` get the calls of ``failed``, and likewise for the others.
+
+    The package calls only the current names. ``super().bad`` runs the code of `Judge`, so there is no recursion.
+    """
+    for path, current in MEMBERS["rules.judge"].items():
+        earlier = path.removeprefix("Judge.")
+        for base in subclass.__mro__:
+            if current in vars(base):
+                break
+            if earlier in vars(base):
+                warn(path, f"Judge.{current}")
+                setattr(subclass, current, _adapt_override(vars(base)[earlier], current))
+                break
+
+    if "that" in vars(subclass):
+        subclass.that = _adapt_override(subclass.that, "that")
+
+
+def _adapt_override(override: Any, method: str) -> Any:
+    """Lets an override of ``bad`` or ``that`` take ``seen`` by position. Earlier releases passed it only by name."""
+    from inspect import signature
+
+    position = {"failed": 2, "that": 3}.get(method)
+    if position is None or _accepts(signature(override), *range(position + 1)):
+        return override
+
+    @wraps(override)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if len(args) > position:
+            return override(*args[:position], seen=args[position], **kwargs)
+        return override(*args, **kwargs)
+
+    return call
+
+
+def _accept_earlier_parameters(owner: Any, member: str, path: str, renames: dict[str, str]) -> None:
+    """Replaces a function, a method or the constructor of a class with one that also takes the earlier keywords."""
     current = getattr(owner, member)
     if isinstance(current, type):
-        _rename(current, "__init__", names)
+        _accept_earlier_parameters(current, "__init__", path, renames)
         return
 
     function = getattr(current, "__func__", current)
 
     @wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
-        if not kwargs:
-            return function(*args)
-        earlier = {new: kwargs.pop(old) for old, new in names.items() if old in kwargs}
-        return function(*args, **kwargs, **earlier)
+        renamed = {}
+        for earlier, new in renames.items():
+            if earlier in kwargs:
+                warn(f"{path}({earlier}=...)", f"{path}({new}=...)")
+                renamed[new] = kwargs.pop(earlier)
 
-    vars(call)["earlier_parameters"] = names
+        # Two mappings, so that a call with both names raises TypeError.
+        return function(*args, **kwargs, **renamed)
+
+    vars(call)["earlier_parameters"] = renames  # for the tests that compare signatures
+
     kind = type(vars(owner).get(member))
-    setattr(owner, member, kind(call) if kind in {classmethod, staticmethod} else call)
+    if kind in {classmethod, staticmethod}:
+        setattr(owner, member, kind(call))
+    else:
+        setattr(owner, member, call)
 
 
-def _overloaded(current: Callable[..., Any], earlier: Callable[..., Any]) -> Callable[..., Any]:
-    from inspect import signature
+def _overloaded(
+    current: Callable[..., Any], adapter: Callable[..., Any], path: str
+) -> Callable[..., Any]:
+    """Returns a method that passes the calls with an earlier signature to ``adapter``, and the rest to ``current``."""
+    from inspect import signature  # slow to import, and most commands load no such class
 
-    earlier_signature = signature(earlier)
+    earlier_signature = signature(adapter)
+    current_signature = signature(current)
 
     @wraps(current)
     def call(*args: Any, **kwargs: Any) -> Any:
-        try:
-            earlier_signature.bind(current, *args, **kwargs)
-        except TypeError:
+        if not _accepts(earlier_signature, current, *args, **kwargs):
             return current(*args, **kwargs)
-        return earlier(current, *args, **kwargs)
 
-    vars(call)["earlier_call"] = earlier
+        # If a call fits both signatures, only the adapter can tell whether it is an earlier one.
+        if not _accepts(current_signature, *args, **kwargs):
+            parameters = ", ".join(list(current_signature.parameters)[1:])
+            warn(f"this signature of {path}", f"{path}({parameters})")
+        return adapter(current, *args, **kwargs)
+
+    vars(call)["earlier_call"] = adapter  # for the tests that compare signatures
     return call
+
+
+def _accepts(signature: Any, /, *args: Any, **kwargs: Any) -> bool:
+    try:
+        signature.bind(*args, **kwargs)
+    except TypeError:
+        return False
+    return True

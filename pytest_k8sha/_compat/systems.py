@@ -10,6 +10,9 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha._compat.deprecation import warn
+from pytest_k8sha.core.errors import EnvironmentFailure
+
 if TYPE_CHECKING:
     from types import ModuleType
 
@@ -93,46 +96,57 @@ POINTS = {
 
 def read_earlier_files(registry: ModuleType) -> None:
     """Makes the extension points of `pytest_k8sha.core.registry` also read the modules that are named after them."""
-    declared = registry.ExtensionPoint.provided_by
-
-    def from_file(system: Any, name: str) -> list[Any]:
-        module = f"{system.package}.{name}"
-        try:
-            if not find_spec(module):
-                return []
-            return list(getattr(import_module(module), name.upper()))
-        except Exception as error:
-            raise registry.EnvironmentFailure(
-                f"cannot load {name.upper()} of the system {system.name}: {error}",
-                value=module,
-                remedy="upgrade or uninstall the package that provides it",
-            ) from error
+    declared_by = registry.ExtensionPoint.provided_by
 
     def provided_by(point: Any, system: Any) -> list[Any]:
         if point.name in POINTS:
             point = registry.ExtensionPoint(POINTS[point.name])
-        # A point that a third party defines.
-        if point.name.partition(".")[0] not in registry.TYPE_NAMES:
-            return from_file(system, point.name)
 
-        items: list[Any] = declared(point, system)
+        is_third_party_point = point.name.partition(".")[0] not in registry.TYPE_NAMES
+        if is_third_party_point:
+            return _items_in_file(system, point.name)
+
+        declared: list[Any] = declared_by(point, system)
         if system.built_in:
-            return items
-
-        names = [name for name, current in POINTS.items() if current == point.name]
-        if not system.provides:
-            return [item for name in names for item in from_file(system, name)]
-
-        for name in names:
-            if _is_undeclared(system, name, items):
-                raise registry.EnvironmentFailure(
-                    f"the system {system.name} does not declare the items of its module {name}.py",
-                    value=f"{system.package}.{name}",
-                    remedy=f"add them to `provides` as {point.name}, or rename the module",
-                )
-        return items
+            return declared
+        return _items_of_third_party(system, point.name, declared)
 
     registry.ExtensionPoint.provided_by = provided_by
+
+
+def _items_of_third_party(system: Any, point: str, declared: list[Any]) -> list[Any]:
+    """Returns the items in the system's modules if it has no ``provides``, and otherwise those that it declares."""
+    names = [name for name, current in POINTS.items() if current == point]
+    if not system.provides:
+        items = []
+        for name in names:
+            items += _items_in_file(system, name)
+        return items
+
+    # A half-converted system would silently lose its checks or its undo handlers.
+    for name in names:
+        if _is_undeclared(system, name, declared):
+            raise EnvironmentFailure(
+                f"the system {system.name} does not declare the items of its module {name}.py",
+                value=f"{system.package}.{name}",
+                remedy=f"add them to `provides` as {point}, or rename the module",
+            )
+    return declared
+
+
+def _items_in_file(system: Any, name: str) -> list[Any]:
+    """Returns the list ``NAME`` of the system's module ``name.py``; an empty one if there is no such module."""
+    module = f"{system.package}.{name}"
+    try:
+        if not find_spec(module):
+            return []
+        return list(getattr(import_module(module), name.upper()))
+    except Exception as error:
+        raise EnvironmentFailure(
+            f"cannot load {name.upper()} of the system {system.name}: {error}",
+            value=module,
+            remedy="upgrade or uninstall the package that provides it",
+        ) from error
 
 
 def _is_undeclared(system: Any, name: str, declared: list[Any]) -> bool:
@@ -158,9 +172,12 @@ def add_earlier_names(module: ModuleType, name: str) -> None:
 
     def resolve(attribute: str) -> object:
         package = import_module(module.__name__.rpartition(".")[0])
+        earlier = f"{module.__name__}.{attribute}"
         if attribute == _point_of(name).upper():
+            warn(earlier, f"{package.__name__}.SYSTEM.provides")
             return _items(name)
         if attribute.isupper() and hasattr(package, attribute):
+            warn(earlier, f"{package.__name__}.{attribute}")
             return getattr(package, attribute)
 
         raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
@@ -169,14 +186,14 @@ def add_earlier_names(module: ModuleType, name: str) -> None:
 
 
 def _point_of(name: str) -> str:
+    """Returns ``POINT`` for the module ``systems.SYSTEM.POINT``; empty for any other module."""
     parts = name.split(".")
     return parts[-1] if parts[:-2] == ["systems"] else ""
 
 
 def _items(name: str) -> list[Any]:
-    system = import_module(f"pytest_k8sha.{name.rpartition('.')[0]}").SYSTEM
-    return list(
-        import_module("pytest_k8sha.core.registry")
-        .ExtensionPoint(_point_of(name))
-        .provided_by(system)
-    )
+    """Returns what the system of the module ``systems.SYSTEM.POINT`` provides for that point."""
+    package = import_module(f"pytest_k8sha.{name.rpartition('.')[0]}")
+    registry = import_module("pytest_k8sha.core.registry")
+    point = registry.ExtensionPoint(_point_of(name))
+    return list(point.provided_by(package.SYSTEM))

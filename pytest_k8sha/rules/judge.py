@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Unpack
+from typing import TYPE_CHECKING, Any, Unpack
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Details, Finding, ref_of
@@ -100,6 +100,13 @@ class Judge:
     def not_applicable(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
         """Records that the rule does not apply to the subject. Unlike `skipped`, this closes its earlier findings."""
         self.add([Finding.not_applicable(subject, reason, **details)])
+
+    # The deprecated names of these methods, for type checkers. They also exist at run time.
+    if TYPE_CHECKING:
+        ok = passed
+        bad = failed
+        unsure = inconclusive
+        skip = skipped
 
     def that(self, condition: bool, subject: object, seen: str, **details: Unpack[Details]) -> bool:  # noqa: FBT001
         """Records a passed finding if ``condition`` is true, and a violation otherwise. Returns ``condition``."""

@@ -62,6 +62,9 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
         public = {
             "",
             "._compat",
+            "._compat.attributes",
+            "._compat.deprecation",
+            "._compat.finder",
             "._compat.modules",
             "._compat.names",
             ".plugin",

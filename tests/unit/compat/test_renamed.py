@@ -44,12 +44,12 @@ def test_a_moved_module_runs_as_a_program(monkeypatch: pytest.MonkeyPatch, tmp_p
 SOURCE = Path(__file__).parents[3] / "pytest_k8sha"
 
 EARLIER_PROGRAM = """
-import sys
+import inspect, sys
 import pytest_k8sha
 
 def test_earlier_names():
     from pytest_k8sha.rules.workloads.model import Inventory
-    assert Inventory.whereabouts is Inventory.domains_by_node  # without an import of the earlier module
+    assert inspect.unwrap(Inventory.whereabouts) is Inventory.domains_by_node  # without an import of the earlier module
     assert pytest_k8sha.errors.K8shaError is pytest_k8sha.K8shaError
     import pytest_k8sha.kube.client as earlier
     from pytest_k8sha.kube import client
