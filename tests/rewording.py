@@ -6,6 +6,7 @@ import copy
 import random
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.reports import teams, threshold
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.problems import problems, todo_list
 
@@ -21,12 +22,16 @@ def results(record: RecordFile) -> Iterator[dict[str, Any]]:
     return (line["data"] for line in record.lines if line["kind"] == "result")
 
 
+def random_words(chance: random.Random) -> str:
+    return " ".join(chance.choices(WORDS, k=6))
+
+
 def reworded(record: RecordFile) -> RecordFile:
     """A subject is replaced only where the finding has a name, because it is the identity otherwise."""
     record, chance = copy.deepcopy(record), random.Random(0)  # noqa: S311
 
     def reword(data: dict[str, Any], *keys: str) -> None:
-        data.update({key: " ".join(chance.choices(WORDS, k=6)) for key in keys})
+        data.update({key: random_words(chance) for key in keys})
 
     for result in results(record):
         reword(result, "reason", "title", "why", "remedy")
@@ -53,8 +58,17 @@ def outline(record: RecordFile) -> list[Any]:
     ]
 
 
+def decisions(record: RecordFile, team: str = "") -> tuple[Any, ...]:
+    """Returns what fails the run at each level of ``--fail-on``, and each verdict; optionally for one team."""
+    model = teams.select(merge([record]), [team] if team else [])
+    reasons = {level: threshold.reasons(model, level) for level in threshold.LEVELS}
+    return reasons, [(result.name, result.cluster, result.verdict) for result in model.results]
+
+
 def assert_independent_of_wording(record: RecordFile) -> None:
-    """Asserts that the problems, their order, their teams and all ids stay the same with other messages."""
+    """Asserts that other messages change no problem, order, team or id, and no exit code or verdict."""
     expected = outline(record)
     assert expected
-    assert outline(reworded(record)) == expected
+    other = reworded(record)
+    assert outline(other) == expected
+    assert decisions(other) == decisions(record)

@@ -10,6 +10,7 @@ SIMULATED = "kwok.x-k8s.io/node"
 NO_NETWORK_POLICY = ("Staged", "MultiNetworkPolicy", "EgressNetworkPolicy")
 ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2s"}
 JITTER = 1.2
+ACROSS_NAMESPACES = ("missing-reference-grant", "route-not-allowed", "listener-set-not-allowed")
 PLAN_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
 THRESHOLD_UNITS = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
 

@@ -716,6 +716,7 @@ NAMES = {
         "judge_leavings": "judge_leftover_data",
     },
     "suites.undo_handlers": {"MESH": "clusters.undo_names:MESH"},
+    "systems.gateway_api.references": {"ACROSS_NAMESPACES": "_compat.constants:ACROSS_NAMESPACES"},
     "systems.gateway_api.route_host_checks": {"Object": "clusters.kube.resources:Object"},
     "systems.alertmanager.checks": {"judge_told": "judge_notifications"},
     "systems.chaos_mesh.selection": {"Object": "clusters.kube.resources:Object"},

@@ -30,7 +30,15 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
-from pytest_k8sha.core.errors import ApiError, K8shaError, KindNotServed, UsageError, WaitTimeout
+from pytest_k8sha.core.errors import (
+    ApiError,
+    K8shaError,
+    KindNotServed,
+    NotEvaluated,
+    RequirementUnknown,
+    UsageError,
+    WaitTimeout,
+)
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually
 
@@ -81,6 +89,14 @@ class Capabilities:
             else:
                 reasons.append(f"needs {requirement}, which this cluster does not have")
         return reasons
+
+    def error_type(self, requires: Iterable[str]) -> type[NotEvaluated]:
+        """Returns the error to raise for requirements that are `missing`: `RequirementUnknown` if one is unknown."""
+        for requirement in requires:
+            is_unknown = _reason(requirement, self.unread) or _reason(requirement, self.forbidden)
+            if is_unknown and self.missing([requirement]):
+                return RequirementUnknown
+        return NotEvaluated
 
     def undecided(self, requires: Iterable[str]) -> list[str]:
         """Returns the requirements that are unknown because the API server did not answer."""

@@ -296,6 +296,11 @@ class SystemAbsent(NotEvaluated):
     """The system of a check is not on the cluster, which its API groups alone do not show. Reports omit the result."""
 
 
+class RequirementUnknown(NotEvaluated):
+    """It could not be read whether the cluster meets a requirement. Such a result counts for ``--fail-on new``, so that
+    revoking a permission does not silence a check."""
+
+
 class NodesSimulated(NotEvaluated):
     """Pods do not run on the nodes of the cluster. A check that needs them does not apply; any other test needs the
     marker ``k8sha_requires`` to be skipped."""

@@ -5,12 +5,10 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Self, TypedDict, Unpack
+from typing import Any, Self, TypedDict, Unpack
 
+from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `reports.fields` reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Verdict
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Fix
 
 NOT_APPLICABLE = "not-applicable"
 """The code of a subject that was read, and is exempt from the rule."""

@@ -219,6 +219,7 @@ def narrow(session: Session, data: dict[str, Any]) -> None:
         "tables": result.tables,
         "timelines": list(result.timelines),
         "diagnostics": result.diagnostics,
+        "reason_code": result.reason_code and str(result.reason_code),
     }
     for key in (*optional, "unfinished"):
         data.pop(key, None)

@@ -23,6 +23,7 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.model import Impact, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.text import printable
 from pytest_k8sha.plugin import purposes, teams, twin_checks
@@ -212,6 +213,9 @@ class Verdicts:
                 ),
             }
         )
+        reason_code = ReasonCode.of(verdict, case.judge.findings if case.judged else (), error)
+        if reason_code:
+            data["reason_code"] = str(ReasonCode.OTHER if case.broken else reason_code)
         if case.judged and verdict is Verdict.INCONCLUSIVE and error is None and not case.broken:
             data["unfinished"] = ""
         if case.judged and verdict is Verdict.NOT_EVALUATED and _did_not_run(call, error):
@@ -371,9 +375,11 @@ def require_of_cluster(session: Session, name: str, needs: Needs) -> None:
 
     if needs.requires:
         undecided = cluster.capabilities.undecided(needs.requires)
-        missing = cluster.capabilities.missing(n for n in needs.requires if n not in undecided)
+        decided = [requirement for requirement in needs.requires if requirement not in undecided]
+        missing = cluster.capabilities.missing(decided)
         if missing:
-            raise NotEvaluated(
+            error_type = cluster.capabilities.error_type(decided)
+            raise error_type(
                 f"cluster {name}: " + "; ".join(missing), remedy=remedy(needs.requires)
             )
 

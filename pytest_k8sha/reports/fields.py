@@ -1,7 +1,16 @@
 """Lenient types for record fields: a missing or mistyped value becomes a default, and is never guessed.
 
 `read` builds dataclasses from their annotations. It does not use pydantic, which takes longer to import and to prepare
-than a record takes to read.
+than a record takes to read. The annotation of a field says how it is read::
+
+    @dataclass
+    class Row:
+        name: Words                                       # any value, as a string
+        count: Annotated[int, Else(0)]                    # an integer, or else 0
+        sizes: list[Annotated[float, Else()]]             # without the items that are not numbers
+        kind: Annotated[str, str.lower, Else("unknown")]  # a function that replaces the reader of `str`
+
+So the types in such annotations must be imported at run time, also in the modules of base classes.
 """
 
 from __future__ import annotations
@@ -14,7 +23,17 @@ from enum import EnumType
 from functools import cache, lru_cache, partial, reduce
 from math import isfinite
 from types import UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, cast, get_args, get_origin
+from typing import (
+    Annotated,
+    Any,
+    Literal,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 from pytest_k8sha.core.model import Verdict
 
@@ -45,58 +64,74 @@ class Else:
 
 def read(cls: type[T], data: Any) -> T:
     """Builds a dataclass from JSON data, and ignores unknown keys. Raises one of `INVALID`."""
-    get = _instance(dict, data).get
-    readers = _fields(cast("Any", cls))
-    return cls(
-        **{key: convert(get(key)) for key, convert, required in readers if required or key in data}
-    )
+    _instance(dict, data)
+    values = {}
+    for name, convert, is_required in _fields(cast("Any", cls)):
+        # The reader of a required field gets None for a missing key, and may supply a default.
+        if is_required or name in data:
+            values[name] = convert(data.get(name))
+    return cls(**values)
 
 
 @cache
 def _fields(cls: Any) -> list[tuple[str, Reader, bool]]:
-    """Does not use `get_type_hints`, which also evaluates the overridden annotations of base classes."""
-    hints = {
-        field: eval(str(field.type), vars(sys.modules[cls.__module__]))  # noqa: S307
-        for field in fields(cls)
-    }
-    return [
-        (f.name, reader(hint), f.default is f.default_factory is MISSING)
-        for f, hint in hints.items()
-    ]
+    """Returns the name and the reader of each field of a dataclass, and whether the field is required."""
+    hints = get_type_hints(cls, include_extras=True)
+    readers = []
+    for field in fields(cls):
+        is_required = field.default is MISSING and field.default_factory is MISSING
+        readers.append((field.name, reader(hints[field.name]), is_required))
+    return readers
 
 
 def reader(annotation: Any) -> Reader:
     """Returns the reader for a type."""
     origin = get_origin(annotation)
     arguments = get_args(annotation)
+
     if origin is Annotated:
-        inner = reader(arguments[0]) if isinstance(arguments[1], Else) else arguments[1]
-        if not isinstance(arguments[-1], Else):
-            return inner
-        return _either(inner, arguments[-1])
+        return _annotated_reader(arguments[0], arguments[1:])
     if origin is Literal or isinstance(annotation, EnumType):
-        return partial(one_of, {str(value): value for value in arguments or annotation})
+        choices = arguments or annotation
+        return partial(one_of, {str(value): value for value in choices})
     if origin in {Union, UnionType}:
         return reduce(_either, map(reader, arguments))
+
     if annotation == dict[str, Any]:
         return partial(_instance, dict)
     if origin is dict:
-        key, item = map(reader, arguments)
-        return lambda data: {
-            key(k): v for k, raw in _instance(dict, data).items() if (v := item(raw)) is not MISSING
-        }
-
+        return partial(_read_mapping, reader(arguments[0]), reader(arguments[1]))
     if origin in {list, tuple}:
-        item = reader(arguments[0])
-        return lambda data: origin(
-            [v for v in map(item, _instance(_SEQUENCE, data)) if v is not MISSING]
-        )
+        return partial(_read_sequence, origin, reader(arguments[0]))
     if is_dataclass(annotation):
         return partial(read, cast("Any", annotation))
 
-    return _SCALARS.get(annotation) or partial(
-        _instance, object if annotation is Any else annotation
-    )
+    if annotation is Any:
+        return partial(_instance, object)
+    return _SCALARS.get(annotation) or partial(_instance, annotation)
+
+
+def _annotated_reader(base: Any, metadata: tuple[Any, ...]) -> Reader:
+    """Returns the reader for an ``Annotated`` type. Its metadata is a reader, an `Else`, or both in this order."""
+    convert: Reader = reader(base) if isinstance(metadata[0], Else) else metadata[0]
+    # Python flattens nested ``Annotated`` types, so the outermost `Else` is the last one.
+    if isinstance(metadata[-1], Else):
+        return _either(convert, metadata[-1])
+    return convert
+
+
+def _read_mapping(read_key: Reader, read_item: Reader, data: Any) -> dict[Any, Any]:
+    mapping = {}
+    for key, raw in _instance(dict, data).items():
+        item = read_item(raw)
+        if item is not MISSING:
+            mapping[read_key(key)] = item
+    return mapping
+
+
+def _read_sequence(sequence_type: Any, read_item: Reader, data: Any) -> Any:
+    items = map(read_item, _instance(_SEQUENCE, data))
+    return sequence_type([item for item in items if item is not MISSING])
 
 
 def one_of(values: dict[str, T], name: object) -> T:
@@ -107,10 +142,10 @@ def one_of(values: dict[str, T], name: object) -> T:
 
 
 def _instance(kind: Any, value: Any) -> Any:
+    """Returns the value if it has a type, or one of a union of types."""
     if not isinstance(value, kind):
-        raise TypeError(
-            f"expected {(get_args(kind) or [kind])[0].__name__}, not {type(value).__name__}"
-        )
+        alternatives = get_args(kind) or [kind]
+        raise TypeError(f"expected {alternatives[0].__name__}, not {type(value).__name__}")
     return value
 
 
@@ -131,7 +166,12 @@ def _number(kind: type[float], value: Any, minimum: float = -sys.float_info.max)
 
 
 def _pair(value: Any) -> tuple[float | None, float | None]:
-    first, second = map(reader(Number), [*_instance(_SEQUENCE, value), *[None] * (2 - len(value))])
+    """Reads at most two numbers. A missing one is None."""
+    items = list(_instance(_SEQUENCE, value))
+    while len(items) < 2:
+        items.append(None)
+
+    first, second = map(reader(Number), items)
     return first, second
 
 

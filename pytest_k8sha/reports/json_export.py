@@ -1,4 +1,4 @@
-"""Exports the report model as JSON data."""
+"""Exports the report model as JSON data, for ``--json``. Programs read it, so its keys must not change."""
 
 from __future__ import annotations
 
@@ -9,14 +9,23 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.reports import copies, fix_text
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
-from pytest_k8sha.reports.problems import Problem, problems, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.summary import worst
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.findings import Offender
-    from pytest_k8sha.reports.model import ReportModel, Result, Totals
+    from pytest_k8sha.reports.model import (
+        ClusterView,
+        Digest,
+        Measure,
+        ReportModel,
+        Result,
+        RunView,
+        Totals,
+    )
+
+_RUN_TUPLES = ("argv", "clusters", "namespaces", "teams")
 
 
 def as_json(
@@ -26,123 +35,142 @@ def as_json(
 
     Includes the changes since ``earlier`` and the findings that ``exceptions`` accept, if given.
     """
-    from pytest_k8sha.reports.availability import section
-    from pytest_k8sha.reports.compare import compare
-
-    changed = asdict(compare(model, earlier)) if earlier else None
-    available = section(model.results)
+    comparison = _comparison(model, earlier)
     summary = headline(model)
+    dependencies = {cluster: graph.as_dict() for cluster, graph in model.dependencies.items()}
     return {
         "headline": {"verdict": str(summary.tone), "text": summary.text, "more": summary.more},
         "totals": _totals(model.totals),
-        "suites": {suite: _totals(totals) for suite, totals in model.suites.items()},
+        "suites": _suites(model.suites),
         "copy_notice": copies.notice(model),
         "crashed": model.crashed,
         "interrupted": model.interrupted,
         "verified": model.verified,
-        "clusters": [
-            {
-                "name": cluster.name,
-                "totals": _totals(cluster.totals),
-                "suites": {suite: _totals(totals) for suite, totals in cluster.suites.items()},
-                "failed_by_severity": cluster.failed_by_severity,
-                "advice": advice(cluster),
-                "facts": cluster.facts,
-            }
-            for cluster in model.clusters
-        ],
+        "clusters": [_cluster(cluster) for cluster in model.clusters],
         **problems_as_json(problems(model), model),
         "worst": [asdict(row) for row in worst(model, 20)],
-        "availability": {
-            "totals": _totals(available.totals),
-            "advice": available.advice,
-            "worst": [asdict(row) for row in available.worst],
-        }
-        if available
-        else None,
-        "comparison": changed,
+        "availability": _availability(model),
+        "comparison": comparison,
         "exceptions": _exceptions(exceptions) if exceptions else None,
         "results": [_result(result) for result in model.results],
-        "dependencies": {
-            cluster: dependencies.as_dict() for cluster, dependencies in model.dependencies.items()
-        },
+        "dependencies": dependencies,
         "teardowns": [asdict(item) for item in model.teardowns],
         "notes": model.notes,
-        "runs": [
-            asdict(run)
-            | {key: list(getattr(run, key)) for key in ("argv", "clusters", "namespaces", "teams")}
-            for run in model.runs
-        ],
-        "records": [
-            {**asdict(digest), "path": str(digest.path), "problems": list(digest.problems)}
-            for digest in model.digests
-        ],
+        "runs": [_run(run) for run in model.runs],
+        "records": [_record(digest) for digest in model.digests],
     }
+
+
+def _comparison(model: ReportModel, earlier: ReportModel | None) -> dict[str, Any] | None:
+    from pytest_k8sha.reports.compare import compare
+
+    return asdict(compare(model, earlier)) if earlier else None
+
+
+def _availability(model: ReportModel) -> dict[str, Any] | None:
+    from pytest_k8sha.reports.availability import section
+
+    availability = section(model.results)
+    if not availability:
+        return None
+    return {
+        "totals": _totals(availability.totals),
+        "advice": availability.advice,
+        "worst": [asdict(row) for row in availability.worst],
+    }
+
+
+def _cluster(cluster: ClusterView) -> dict[str, Any]:
+    return {
+        "name": cluster.name,
+        "totals": _totals(cluster.totals),
+        "suites": _suites(cluster.suites),
+        "failed_by_severity": cluster.failed_by_severity,
+        "advice": advice(cluster),
+        "facts": cluster.facts,
+    }
+
+
+def _suites(suites: dict[str, Totals]) -> dict[str, Any]:
+    return {suite: _totals(totals) for suite, totals in suites.items()}
+
+
+def _run(run: RunView) -> dict[str, Any]:
+    return asdict(run) | {key: list(getattr(run, key)) for key in _RUN_TUPLES}
+
+
+def _record(digest: Digest) -> dict[str, Any]:
+    return asdict(digest) | {"path": str(digest.path), "problems": list(digest.problems)}
 
 
 def problems_as_json(selected: Sequence[Problem], model: ReportModel) -> dict[str, Any]:
     """Returns ``problems``, and ``todo``: the entries of the to-do list, which refer to problems by id."""
-    targets = {name: Target.of(model, name) for name in {problem.cluster for problem in selected}}
+    clusters = {problem.cluster for problem in selected}
+    targets = {name: Target.of(model, name) for name in clusters}
     return {
         "problems": [_problem(problem, targets[problem.cluster]) for problem in selected],
-        "todo": [
-            {
-                "id": item.id,
-                "cause": item.cause,
-                "minor": item.minor,
-                "title": item.title,
-                "consequence": item.consequence.name.lower(),
-                "severity": item.severity,
-                "remedy": item.remedy,
-                "problems": [problem.id for problem in item.problems],
-            }
-            for item in todo_list(selected)
-        ],
+        "todo": [_todo_item(item) for item in todo_list(selected)],
     }
 
 
-def _fix(fix: Fix, target: Target) -> dict[str, Any]:
+def _todo_item(item: TodoItem) -> dict[str, Any]:
+    return {
+        "id": item.id,
+        "cause": item.cause,
+        "minor": item.minor,
+        "title": item.title,
+        "consequence": item.consequence.name.lower(),
+        "severity": item.severity,
+        "remedy": item.remedy,
+        "problems": [problem.id for problem in item.problems],
+    }
+
+
+def _fix(problem: Problem, target: Target) -> dict[str, Any] | None:
+    fix = problem.fix
+    if not fix:
+        return None
     return {
         **fix.as_dict(),
-        "commands": list(map(target.command, fix.changes)),
+        "commands": [target.command(change) for change in fix.changes],
         "warnings": fix_text.warnings(fix),
+        "partial": bool(fix_text.unresolved(problem)),
     }
 
 
 def _problem(problem: Problem, target: Target) -> dict[str, Any]:
-    names = (
-        "id",
-        "cause",
-        "title",
-        "severity",
-        "cluster",
-        "object",
-        "namespace",
-        "team",
-        "remedy",
-        "checks",
-        "since",
-    )
-    fix = problem.fix
     return {
-        **{name: getattr(problem, name) for name in names},
+        "id": problem.id,
+        "cause": problem.cause,
+        "title": problem.title,
+        "severity": problem.severity,
+        "cluster": problem.cluster,
+        "object": problem.object,
+        "namespace": problem.namespace,
+        "team": problem.team,
+        "remedy": problem.remedy,
+        "checks": problem.checks,
+        "since": problem.since,
         "consequence": problem.consequence.name.lower(),
         "purpose": problem.purpose,
         "minor": problem.minor,
         "dependents": list(problem.dependents),
         "accepted": problem.accepted,
-        "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))}
-        if fix
-        else None,
+        "fix": _fix(problem, target),
         "rehearsal": {"verdict": str(problem.rehearsal.verdict), "text": problem.rehearsal.text},
-        "findings": [
-            {
-                name: getattr(finding, name)
-                for name in ("id", "check", "subject", "seen", "accepted", "on_copy")
-            }
-            | finding.object_fields()
-            for finding in problem.findings
-        ],
+        "findings": [_finding(finding) for finding in problem.findings],
+    }
+
+
+def _finding(finding: Offender) -> dict[str, Any]:
+    return {
+        "id": finding.id,
+        "check": finding.check,
+        "subject": finding.subject,
+        "seen": finding.seen,
+        "accepted": finding.accepted,
+        "on_copy": finding.on_copy,
+        **finding.object_fields(),
     }
 
 
@@ -159,35 +187,66 @@ def _exceptions(exceptions: Exceptions) -> dict[str, Any]:
 
 
 def _rule(rule: Rule) -> dict[str, Any]:
-    return rule.model_dump(
-        mode="json", exclude={name for name in ("code", "targets") if not getattr(rule, name)}
-    )
+    empty = {name for name in ("code", "targets") if not getattr(rule, name)}
+    return rule.model_dump(mode="json", exclude=empty)
 
 
 def _totals(totals: Totals) -> dict[str, Any]:
-    return {
+    data: dict[str, Any] = {
         "passed": totals.passed,
         "failed": totals.failed,
         "inconclusive": totals.inconclusive,
         "not evaluated": totals.not_evaluated,
-        **({"accepted": totals.accepted} if totals.accepted else {}),
-        "pass_rate": totals.pass_rate,
     }
+    if totals.accepted:
+        data["accepted"] = totals.accepted
+    data["pass_rate"] = totals.pass_rate
+    return data
 
 
 def _result(result: Result) -> dict[str, Any]:
-    data = {**vars(result), "verdict": str(result.verdict), "controls": list(result.controls)}
-    data["namespaces"], data["teams"] = list(result.namespaces), list(result.teams)
-    data["findings"] = [finding.as_dict() for finding in result.findings]
-    data["measures"] = {
-        measure.name: {
-            k: v
-            for k, v in vars(measure).items()
-            if k != "name" and v is not None and v is not False
-        }
-        for measure in result.measures
-    }
-    data["history"] = [
-        {**vars(earlier), "verdict": str(earlier.verdict)} for earlier in result.history
+    history = [
+        {"verdict": str(earlier.verdict), "started": earlier.started, "run": earlier.run}
+        for earlier in result.history
     ]
+    return {
+        "check": result.check,
+        "title": result.title,
+        "suite": result.suite,
+        "severity": result.severity,
+        "impact": result.impact,
+        "controls": list(result.controls),
+        "why": result.why,
+        "remedy": result.remedy,
+        "cluster": result.cluster,
+        "nodeid": result.nodeid,
+        "verdict": str(result.verdict),
+        "reason": result.reason,
+        "duration": result.duration,
+        "started": result.started,
+        "run": result.run,
+        "findings": [finding.as_dict() for finding in result.findings],
+        "subjects": result.subjects,
+        "measures": {measure.name: _measure(measure) for measure in result.measures},
+        "diagnostics": result.diagnostics,
+        "tables": result.tables,
+        "timelines": result.timelines,
+        "history": history,
+        "unfinished": result.unfinished,
+        "namespaces": list(result.namespaces),
+        "teams": list(result.teams),
+        "left_out": result.left_out,
+        "on_copy": result.on_copy,
+        "causes": result.causes,
+    }
+
+
+def _measure(measure: Measure) -> dict[str, Any]:
+    data: dict[str, Any] = {"value": measure.value, "unit": measure.unit}
+    if measure.lo is not None:
+        data["lo"] = measure.lo
+    if measure.hi is not None:
+        data["hi"] = measure.hi
+    if measure.outage:
+        data["outage"] = True
     return data

@@ -1,6 +1,7 @@
 """Reads from the text of a finding what its fields do not say. No other module parses a finding's messages.
 
 Findings of earlier releases have no object, and neither do those of users' checks that pass a string as the subject.
+Results of earlier releases have no ``reason_code``.
 
 Releases before cause codes identified a finding by the text of its subject and its cause. `legacy_findings.toml` holds
 those texts, so the mapping onto today's codes and names does not depend on the current wording.
@@ -10,13 +11,13 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
@@ -149,6 +150,23 @@ def is_about_zone(finding: Finding) -> bool:
 def meets(condition: str, message: str) -> bool:
     """Evaluates the key ``only_if`` of a cause."""
     return condition in message
+
+
+# --- the reasons of results -------------------------------------------------------------------------------------------
+
+
+def names_unknown_requirement(reason: str) -> bool:
+    """Whether a reason says that a requirement of the check could not be read."""
+    return "it is unknown whether this cluster has it" in reason
+
+
+def has_reason_from_findings(reason: str, findings: Iterable[Finding]) -> bool:
+    """Whether the reason of a result comes from its findings, and not from an error."""
+    if reason.startswith("every subject was skipped"):
+        return True
+
+    inconclusive = [finding for finding in findings if finding.verdict is Verdict.INCONCLUSIVE]
+    return bool(inconclusive) and reason.startswith(f"{inconclusive[0].subject}: ")
 
 
 # --- namespaces and tenants -------------------------------------------------------------------------------------------

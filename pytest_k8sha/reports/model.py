@@ -14,6 +14,7 @@ from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode  # noqa: TC001
 from pytest_k8sha.reports.fields import Counts, Else, RecordedVerdict, Size, Texts, Words, read
 from pytest_k8sha.reports.run_view import Digest as Digest  # noqa: TC001
 from pytest_k8sha.reports.run_view import RunView as RunView  # noqa: TC001
@@ -93,6 +94,11 @@ class Measure:
     lo: Annotated[int | float | str | None, Else(None)] = None
     hi: Annotated[int | float | str | None, Else(None)] = None
     outage: Annotated[bool, Else(False)] = False  # noqa: FBT003
+
+    @property
+    def label(self) -> str:
+        """The name for display. A probe stores its longest downtime as ``longest of SUBJECT``."""
+        return self.name.replace("longest of ", "longest downtime of ", 1)
 
 
 def _measures(items: dict[str, Any]) -> tuple[Measure, ...]:
@@ -182,6 +188,8 @@ class Result:
     """Whether it was evaluated on a copy of the cluster, and so is a prediction for the cluster itself."""
     causes: Annotated[tuple[Cause, ...], Else(())] = ()
     """What the check declares, if it is a user's own."""
+    reason_code: Annotated[ReasonCode | None, Else(None)] = field(default=None, kw_only=True)
+    """None if the result passed or failed, and in the records of earlier releases."""
 
     @property
     def selection(self) -> Selection:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports import exposure, legacy_findings
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.legacy_findings import NAME
@@ -41,6 +42,12 @@ class Relation(Enum):
     """It belongs to the cluster itself, so it affects every team."""
     OTHER = auto()
     UNKNOWN = auto()
+
+
+class _Conclusion(NamedTuple):
+    verdict: Verdict
+    reason: str
+    reason_code: ReasonCode | None = ReasonCode.OTHER
 
 
 @dataclass(frozen=True)
@@ -127,19 +134,16 @@ class Scope:
 
     def mask(self, text: str) -> str:
         """Replaces the references to other teams and their objects."""
+        return _REFERENCE.sub(self._mask_reference, text)
 
-        def masked(match: re.Match[str]) -> str:
-            if match["names"]:
-                names = [
-                    HIDDEN if name in self.other_names else name
-                    for name in match["names"].split(", ")
-                ]
-                return match[0].removesuffix(match["names"]) + ", ".join(dict.fromkeys(names))
-            if match[match.lastgroup or 0] in self.other_names:
-                return HIDDEN
-            return match[0]
+    def _mask_reference(self, match: re.Match[str]) -> str:
+        if match["names"]:
+            names = match["names"].split(", ")
+            shown = dict.fromkeys(HIDDEN if name in self.other_names else name for name in names)
+            return match[0].removesuffix(match["names"]) + ", ".join(shown)
 
-        return _REFERENCE.sub(masked, text)
+        namespace = match[match.lastgroup or 0]
+        return HIDDEN if namespace in self.other_names else match[0]
 
     def names_others(self, text: str) -> bool:
         """Whether any word of a text is the name of another team or namespace. "default" is an ordinary word too."""
@@ -170,12 +174,14 @@ class Scope:
             namespaces=self.selection.namespaces,
             left_out=(result.left_out or 0) + _count(hidden)[Verdict.FAILED],
         )
+
         gap = _gap(result, groups[Relation.UNKNOWN])
         if hidden or gap:
             count = _count(kept)
             narrowed.subjects = {str(verdict): count[verdict] for verdict in Verdict}
             narrowed.history = ()
-            narrowed.verdict, narrowed.reason = self._verdict(result, narrowed, groups, gap)
+            conclusion = self._conclude(result, narrowed, groups, gap)
+            narrowed.verdict, narrowed.reason, narrowed.reason_code = conclusion
             if narrowed.verdict is not Verdict.FAILED and not count[Verdict.INCONCLUSIVE]:
                 narrowed.unfinished = None
             elif gap:
@@ -186,52 +192,58 @@ class Scope:
 
     def narrow_map(self, dependencies: DependencyMap) -> DependencyMap:
         """Keeps the calls from the selected namespaces, and hides the Services of other teams."""
-        edges = [
-            edge for edge in dependencies.edges if parts_of(edge.caller)[1] in self.own_namespaces
-        ]
-        foreign = {parts_of(edge.target)[1] for edge in edges} - {"", *self.own_namespaces}
-        hidden = {namespace for namespace in foreign if not self._is_shared(namespace)}
-        return dependencies.only(
-            replace(e, target=HIDDEN, port=0, detail="") if parts_of(e.target)[1] in hidden else e
-            for e in edges
-        )
+        edges = []
+        for edge in dependencies.edges:
+            if parts_of(edge.caller)[1] not in self.own_namespaces:
+                continue
+
+            namespace = parts_of(edge.target)[1]
+            if (
+                namespace
+                and namespace not in self.own_namespaces
+                and not self._is_shared(namespace)
+            ):
+                edge = replace(edge, target=HIDDEN, port=0, detail="")
+            edges.append(edge)
+        return dependencies.only(edges)
 
     def _masked(self, finding: Finding, suite: str) -> Finding:
-        if finding.fix and any(
-            change.name.startswith(ALLOW_POLICY) for change in finding.fix.changes
-        ):
+        """Returns a finding without what it reveals about other teams."""
+        changes = finding.fix.changes if finding.fix else ()
+        if any(change.name.startswith(ALLOW_POLICY) for change in changes):
             # It shows other tenants' calls, and would cut them off without.
             finding = replace(finding, fix=None)
 
         if finding.related:
-            finding = replace(
-                finding,
-                related=tuple(ref for ref in finding.related if self._may_show(ref, finding)),
-            )
+            related = tuple(ref for ref in finding.related if self._may_show(ref, finding))
+            finding = replace(finding, related=related)
 
         if finding.targets:  # tenants that have no access are not this team's concern
-            finding = replace(
-                finding,
-                targets=tuple(t for t in finding.targets if not t.startswith(EXCEPT_TENANT)),
-            )
+            targets = tuple(t for t in finding.targets if not t.startswith(EXCEPT_TENANT))
+            finding = replace(finding, targets=targets)
 
         if finding.verdict is not Verdict.FAILED:
-            subject = self.mask(finding.subject)
-            if suite == "tenancy":
-                subject = _WORD.sub(
-                    lambda name: HIDDEN if name[0] in self.other_names else name[0], subject
-                )
-
-            if subject != finding.subject or (
-                finding.object and not self._may_show(finding.object, finding)
-            ):
-                finding = replace(finding, object=None, related=())
-            return replace(finding, subject=subject, seen=self.mask(finding.seen))
+            return self._with_masked_subject(finding, suite)
         if not finding.code:  # its text identifies it
             return finding
 
         observed, cause, remedy = map(self.mask, (finding.seen, finding.cause, finding.remedy))
         return replace(finding, seen=observed, cause=cause, remedy=remedy)
+
+    def _with_masked_subject(self, finding: Finding, suite: str) -> Finding:
+        """Masks a finding that did not fail. The subject of a failure stays, because it identifies the finding."""
+
+        def mask_word(word: re.Match[str]) -> str:
+            return HIDDEN if word[0] in self.other_names else word[0]
+
+        subject = self.mask(finding.subject)
+        if suite == "tenancy":
+            subject = _WORD.sub(mask_word, subject)
+
+        hides_object = finding.object and not self._may_show(finding.object, finding)
+        if subject != finding.subject or hides_object:
+            finding = replace(finding, object=None, related=())
+        return replace(finding, subject=subject, seen=self.mask(finding.seen))
 
     def _may_show(self, ref: ObjectRef, finding: Finding) -> bool:
         """Whether an object belongs to no other team. A violation also keeps the binding that causes it and the user in
@@ -244,62 +256,66 @@ class Scope:
             return f"({ref.name})" in (finding.name or finding.subject)
         return ref.kind == "RoleBinding"
 
-    def _verdict(
+    def _conclude(
         self, result: Result, narrowed: Result, groups: dict[Relation, list[Finding]], gap: str
-    ) -> tuple[Verdict, str]:
-        """Returns the verdict and its reason for a result that lost subjects."""
+    ) -> _Conclusion:
+        """Returns the verdict of a result that lost subjects. It passes only if a remaining subject is known to."""
         verdict, reason = Judge(findings=list(narrowed.findings)).conclude()
+        from_findings = _Conclusion(verdict, reason, ReasonCode.of(verdict, narrowed.findings))
         count = _count(narrowed.findings)
         before = _count(result.findings)
-        if count[Verdict.FAILED] or (
-            count[Verdict.INCONCLUSIVE] and result.verdict is Verdict.FAILED
-        ):
-            return verdict, reason
-        if gap:
-            return Verdict.INCONCLUSIVE, gap
 
-        derived = before[Verdict.FAILED] or result.reason.startswith(_derived_reasons(result))
-        if result.verdict is not Verdict.PASSED and not derived:  # an error ended the check
-            return result.verdict, narrowed.reason
+        if count[Verdict.FAILED]:
+            return from_findings
+        if count[Verdict.INCONCLUSIVE] and result.verdict is Verdict.FAILED:
+            return from_findings
+        if gap:
+            return _Conclusion(Verdict.INCONCLUSIVE, gap)
+
+        is_derived = before[Verdict.FAILED] or _has_reason_from_findings(result)
+        if result.verdict is not Verdict.PASSED and not is_derived:  # an error ended the check
+            return _Conclusion(result.verdict, narrowed.reason, result.reason_code)
+
         if result.verdict is Verdict.INCONCLUSIVE:
-            elsewhere = f"it reached no verdict for a subject outside {self.selection}"
-            return Verdict.INCONCLUSIVE, reason if count[Verdict.INCONCLUSIVE] else elsewhere
+            if count[Verdict.INCONCLUSIVE]:
+                return from_findings
+            reason = f"it reached no verdict for a subject outside {self.selection}"
+            return _Conclusion(Verdict.INCONCLUSIVE, reason)
 
         if result.verdict is Verdict.FAILED:
-            if result.unfinished != "":
-                why = (
-                    narrowed.unfinished
-                    or "the record does not say whether it evaluated every subject"
-                )
-                return (
-                    Verdict.INCONCLUSIVE,
-                    f"it may not have reached the subjects of {self.selection}: {why}",
-                )
+            doubt = self._doubt_after_failure(result, narrowed, groups[Relation.OTHER])
+            if doubt:
+                return doubt
 
-            involved = sum(
-                self._involves(finding, result.suite) for finding in groups[Relation.OTHER]
-            )
-            if involved:
-                findings = plural(involved, "finding of another owner", "findings of other owners")
-                return (
-                    Verdict.NOT_EVALUATED,
-                    f"{findings} may affect {self.selection}; see the unfiltered report",
-                )
+        # If the check failed for others, passed subjects of the cluster itself prove nothing for the selection.
+        evidence = groups[Relation.OWN] if before[Verdict.FAILED] else narrowed.findings
+        all_skipped = count[Verdict.NOT_EVALUATED] and not count[Verdict.PASSED]
+        if _count(evidence)[Verdict.PASSED] or all_skipped:
+            return from_findings
 
-        passed = (
-            _count(groups[Relation.OWN])[Verdict.PASSED]
-            if before[Verdict.FAILED]
-            else count[Verdict.PASSED]
-        )
-        if passed or (count[Verdict.NOT_EVALUATED] and not count[Verdict.PASSED]):
-            return verdict, reason
         if result.subjects.get(Verdict.PASSED, 0) > before[Verdict.PASSED]:
-            return (
-                Verdict.NOT_EVALUATED,
-                f"the record lists only some passed subjects, and none of {self.selection}",
-            )
+            reason = f"the record lists only some passed subjects, and none of {self.selection}"
+        else:
+            reason = f"it has no subject in {self.selection}"
+        return _Conclusion(Verdict.NOT_EVALUATED, reason)
 
-        return Verdict.NOT_EVALUATED, f"it has no subject in {self.selection}"
+    def _doubt_after_failure(
+        self, result: Result, narrowed: Result, of_others: list[Finding]
+    ) -> _Conclusion | None:
+        """Returns why a check that failed only for other teams cannot pass for the selection. None if it can."""
+        if result.unfinished != "":
+            why = (
+                narrowed.unfinished or "the record does not say whether it evaluated every subject"
+            )
+            reason = f"it may not have reached the subjects of {self.selection}: {why}"
+            return _Conclusion(Verdict.INCONCLUSIVE, reason)
+
+        involved = sum(self._involves(finding, result.suite) for finding in of_others)
+        if involved:
+            findings = plural(involved, "finding of another owner", "findings of other owners")
+            reason = f"{findings} may affect {self.selection}; see the unfiltered report"
+            return _Conclusion(Verdict.NOT_EVALUATED, reason)
+        return None
 
     def _involves(self, finding: Finding, suite: str) -> bool:
         """Whether another team's finding, such as access across tenants, may affect the selection."""
@@ -317,38 +333,25 @@ class Scope:
         """Drops the rows, lines, measurements and timelines of others. If subjects were left out, it also drops those
         that name no team."""
         # Objects in a selected namespace whose label names another team.
-        guests = {
-            name
-            for finding in hidden
-            for name in self._own_objects(f"{finding.object or ''} {finding.subject}")
-        }
+        guests: set[str] = set()
+        for finding in hidden:
+            guests.update(self._own_objects(f"{finding.object or ''} {finding.subject}"))
 
-        def fits(*parts: object) -> bool:
+        def may_show(*parts: object) -> bool:
             text = " ".join(map(str, parts))
             if self.names_others(text) or any(name in text for name in guests):
                 return False
             return not hidden or not self.own_names.isdisjoint(_WORD.findall(text))
 
-        tables = {
-            name: [row for row in rows if fits(name, *row.values())]
-            for name, rows in result.tables.items()
-        }
+        tables = {}
+        for name, rows in result.tables.items():
+            tables[name] = [row for row in rows if may_show(name, *row.values())]
         tables |= self._whatif_tables(result, hidden)
         result.tables = {name: rows for name, rows in tables.items() if rows}
-        result.measures = tuple(measure for measure in result.measures if fits(measure.name))
-        result.timelines = tuple(line for line in result.timelines if fits(line.get("subject", "")))
-        sections = (
-            result.diagnostics if result.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE} else {}
-        )
-        diagnostics = {
-            title: [
-                line
-                for line in (lines if isinstance(lines, list) else [lines])
-                if fits(title, line)
-            ]
-            for title, lines in sections.items()
-        }
-        result.diagnostics = {title: lines for title, lines in diagnostics.items() if lines}
+
+        result.measures = tuple(measure for measure in result.measures if may_show(measure.name))
+        result.timelines = tuple(t for t in result.timelines if may_show(t.get("subject", "")))
+        result.diagnostics = _narrow_diagnostics(result, may_show)
 
     def _whatif_tables(
         self, result: Result, hidden: list[Finding]
@@ -427,11 +430,25 @@ def _count(findings: Iterable[Finding]) -> Counter[Verdict]:
     return Counter(finding.verdict for finding in findings)
 
 
-def _derived_reasons(result: Result) -> tuple[str, ...]:
-    """Returns the beginnings of a reason that comes from the findings, and not from an error."""
-    return "every subject was skipped", *(
-        f"{f.subject}: " for f in result.with_verdict(Verdict.INCONCLUSIVE)[:1]
-    )
+def _narrow_diagnostics(result: Result, may_show: Callable[[str, Any], bool]) -> dict[str, Any]:
+    """Returns the lines of the diagnostics that may be shown. Only a failed or inconclusive result keeps any."""
+    if result.verdict not in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+        return {}
+
+    diagnostics = {}
+    for title, content in result.diagnostics.items():
+        lines = content if isinstance(content, list) else [content]
+        shown = [line for line in lines if may_show(title, line)]
+        if shown:
+            diagnostics[title] = shown
+    return diagnostics
+
+
+def _has_reason_from_findings(result: Result) -> bool:
+    """Whether the verdict of a result follows from its findings, and not from an error."""
+    if result.reason_code is None:
+        return legacy_findings.has_reason_from_findings(result.reason, result.findings)
+    return result.reason_code is ReasonCode.FINDINGS
 
 
 def _gap(result: Result, unknown: list[Finding]) -> str:

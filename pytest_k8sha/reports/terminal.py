@@ -487,22 +487,32 @@ class Overview:
 
 def outages(model: ReportModel) -> list[str]:
     """Returns a heading and a line for each measured outage, the longest first. Returns nothing if there is none."""
+    is_fleet = _is_fleet(model)
     lines = []
-    is_fleet = sum(bool(cluster.name) for cluster in model.clusters) > 1
     for result in model.results:
-        for measure in (measure for measure in result.measures if measure.outage):
-            lo, hi = (
-                bound if isinstance(bound, (int, float)) else inf
-                for bound in (measure.lo or 0, measure.value)
-            )
-            seconds = f"{lo:.1f} to {hi:.1f} s" if hi < inf else f"{lo:.1f} s or more"
-            where = " ".join(filter(None, [result.cluster * is_fleet, result.check, measure.name]))
-            lines.append((-hi, "  " + cut(f"{seconds}: {where}", 2)))
+        cluster = result.cluster if is_fleet else ""
+        for measure in result.measures:
+            if not measure.outage:
+                continue
+
+            lo = _seconds(measure.lo or 0)
+            hi = _seconds(measure.value)
+            duration = f"{lo:.1f} to {hi:.1f} s" if hi < inf else f"{lo:.1f} s or more"
+            where = " ".join(filter(None, [cluster, result.check, measure.label]))
+            lines.append((-hi, "  " + cut(f"{duration}: {where}", 2)))
 
     if not lines:
         return []
-
     return ["measured outages, longest first:", *(line for _, line in sorted(lines))]
+
+
+def _seconds(bound: float | str) -> float:
+    """A bound that is not a number counts as infinite."""
+    return inf if isinstance(bound, str) else bound
+
+
+def _is_fleet(model: ReportModel) -> bool:
+    return sum(bool(cluster.name) for cluster in model.clusters) > 1
 
 
 def _rehearsals(items: Sequence[TodoItem]) -> str:

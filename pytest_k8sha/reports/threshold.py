@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.capabilities import UNKNOWN
 from pytest_k8sha.core.model import Severity, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
@@ -41,10 +42,10 @@ def reasons(
 
 def failing(model: ReportModel, level: str) -> list[Result]:
     """Returns the failed and then the inconclusive results that count at a level other than ``new``."""
-    least = Severity[level.upper()] if level != "any" else 0
-    failed = [result for result in model.with_verdict(Verdict.FAILED) if not result.accepted]
-    unjudged = filter(is_open, model.with_verdict(Verdict.INCONCLUSIVE))
-    return [r for r in (*failed, *unjudged) if not r.severity or severity_rank(r.severity) >= least]
+    minimum = 0 if level == "any" else Severity[level.upper()]
+    results = [result for result in model.with_verdict(Verdict.FAILED) if not result.accepted]
+    results += filter(is_open, model.with_verdict(Verdict.INCONCLUSIVE))
+    return [r for r in results if not r.severity or severity_rank(r.severity) >= minimum]
 
 
 def unproved(model: ReportModel) -> list[str]:
@@ -68,52 +69,54 @@ def _new(
     model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions | None
 ) -> list[str]:
     """Describes what is new since the earlier record. A modified earlier record is ignored."""
-    expired = {offender.id for offender, _ in exceptions.expired} if exceptions else set()
-    findings = {offender.id for offender in offenders(model) if not offender.accepted}
-    before: dict[tuple[str, str, str], Result] = {}
     if earlier is not None and earlier.verified:
-        from pytest_k8sha.reports.compare import compare
-        from pytest_k8sha.reports.teams import comparable
+        new_ids, before = _compare(model, earlier)
+    else:
+        new_ids = {offender.id for offender in offenders(model) if not offender.accepted}
+        before = {}
 
-        changes = compare(model, earlier)
-        findings = {offender.id for offender in changes.findings_new}
-        results = comparable(earlier, model).results
-        before = {
-            _key(result): result for result in results if result.cluster not in changes.replaced
-        }
+    expired = {offender.id for offender, _ in exceptions.expired} if exceptions else set()
+    newly_open = 0
+    grown = 0
+    for result in model.results:
+        previous = before.get(_key(result))
+        was_open = previous is not None and is_open(previous)
+        if is_open(result) and not was_open:
+            newly_open += 1
 
-    unjudged = [
-        r
-        for r in model.results
-        if is_open(r) and not (_key(r) in before and is_open(before[_key(r)]))
-    ]
-    grown = [
-        r for r in model.results if r.partly_kept and r.failed_subjects > _failed_before(r, before)
-    ]
+        # The record omits some of its findings, so only their number can be compared.
+        failed_before = previous.failed_subjects if previous else 0
+        if result.partly_kept and result.failed_subjects > failed_before:
+            grown += 1
+
     return _counts(
-        (len(findings - expired), "new finding"),
+        (len(new_ids - expired), "new finding"),
         (
             len(expired),
             "finding whose exception has expired",
             "findings whose exceptions have expired",
         ),
         (
-            len(unjudged),
+            newly_open,
             "result that was not inconclusive before",
             "results that were not inconclusive before",
         ),
-        (
-            len(grown),
-            "check with more findings than before",
-            "checks with more findings than before",
-        ),
+        (grown, "check with more findings than before", "checks with more findings than before"),
     )
 
 
-def _failed_before(result: Result, before: dict[tuple[str, str, str], Result]) -> int:
-    if _key(result) not in before:
-        return 0
-    return before[_key(result)].failed_subjects
+def _compare(
+    model: ReportModel, earlier: ReportModel
+) -> tuple[set[str], dict[tuple[str, str, str], Result]]:
+    """Returns the ids of the new findings, and the earlier results of the clusters that were not replaced."""
+    from pytest_k8sha.reports.compare import compare
+    from pytest_k8sha.reports.teams import comparable
+
+    changes = compare(model, earlier)
+    new_ids = {offender.id for offender in changes.findings_new}
+    results = comparable(earlier, model).results
+    before = {_key(result): result for result in results if result.cluster not in changes.replaced}
+    return new_ids, before
 
 
 def is_open(result: Result) -> bool:
@@ -123,7 +126,10 @@ def is_open(result: Result) -> bool:
     if result.verdict is Verdict.FAILED:
         return bool(result.unfinished or result.subjects.get(Verdict.INCONCLUSIVE))
     if result.verdict is Verdict.NOT_EVALUATED:  # a revoked permission must not silence a check
-        return UNKNOWN in result.reason
+        if result.reason_code is ReasonCode.REQUIREMENT_UNKNOWN:
+            return True
+        # The text can only add a failure: for an earlier release, or a check that passes on the reason as a string.
+        return legacy_findings.names_unknown_requirement(result.reason)
 
     return result.verdict is Verdict.INCONCLUSIVE
 

@@ -63,6 +63,8 @@ def test_four_verdicts(inner: Inner, workers: int) -> None:
         "time": {"value": 1.5, "unit": "s", "lo": 1, "hi": 2}
     }
     assert results["TST-VER-002"]["subjects"]["failed"] == 2
+    codes = [results[f"TST-VER-00{number}"].get("reason_code") for number in (1, 2, 3, 4)]
+    assert codes == [None, None, "findings", "other"]
     assert inner.lines("run.end")[0]["totals"] == {
         "passed": 2,
         "failed": 1,

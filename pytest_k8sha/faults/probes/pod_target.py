@@ -115,7 +115,8 @@ class PodTarget(Target):
 
         missing = cluster.capabilities.missing(["nodes:real"])
         if missing:
-            raise NotEvaluated(f"a probe from a pod {missing[0]}")
+            error_type = cluster.capabilities.error_type(["nodes:real"])
+            raise error_type(f"a probe from a pod {missing[0]}")
 
         image = escape_pods.ensure_image(cluster)
         with ExitStack() as stack:

@@ -18,6 +18,7 @@ _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", 
 _FIXED = frozenset(
     {
         "verdict",
+        "reason_code",
         "status",
         "kind",
         "severity",

@@ -28,7 +28,6 @@ _COPY = "the copy"
 """The skipped subject under which checks list what a copy cannot know."""
 _PRUNING = "pruning"
 """The subject of the row that says which objects a change may delete."""
-_SETTING = re.compile("without |after |the (upgrade|drain) ")
 _WORST_OF = re.compile(r" \(worst of \d+ scenarios\)$")
 
 
@@ -81,55 +80,64 @@ def is_whole_run(model: ReportModel) -> bool:
 
 def answers(model: ReportModel) -> list[Answer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
-    clusters = sorted(
-        (c for c in model.clusters if _was_rehearsed(c.results)), key=lambda c: -c.totals.failed
-    )
-    by_cluster = {
-        c.name: [result for result in c.results if result.check.startswith(_CHECKS)]
-        for c in clusters
-    }
-    outages = {
-        name: _outages(by_cluster[name], m)
-        for name, m in model.dependencies.items()
-        if name in by_cluster
-    }
-    return [
-        Answer(name, r, _sentences(r), _unknown(r), outages.get(name, []))
-        for name, r in by_cluster.items()
-    ]
+    clusters = [cluster for cluster in model.clusters if _was_rehearsed(cluster.results)]
+    clusters.sort(key=lambda cluster: -cluster.totals.failed)
+
+    by_cluster = []
+    for cluster in clusters:
+        results = [result for result in cluster.results if result.check.startswith(_CHECKS)]
+        dependencies = model.dependencies.get(cluster.name)
+        outages = [] if dependencies is None else _outages(results, dependencies)
+        answer = Answer(cluster.name, results, _sentences(results), _unknown(results), outages)
+        by_cluster.append(answer)
+    return by_cluster
 
 
 def _outages(results: Sequence[Result], dependencies: DependencyMap) -> list[str]:
-    accepted = {
-        finding.subject for result in results for finding in result.findings if finding.accepted
-    }
-    effects = (
-        row
-        for result in results
-        for row in rows.effects(result)
-        if row.verdict in _OPEN and not row.blocker
-    )
-    outages = grouped(
-        ((row.action, row.scenario), row) for row in effects if row.before and not row.lowest
-    )
-    merged: dict[str, tuple[int, Sentence]] = {}
-    for (action, scenario), down in outages.items():
-        start = {"lose": "", "upgrade": "After the upgrade, "}.get(
-            action, f"After draining {scenario}, "
-        )
+    """Returns a sentence for each workload that goes down and that others depend on, most dependents first."""
+    accepted: set[str] = set()
+    for result in results:
+        accepted.update(finding.subject for finding in result.findings if finding.accepted)
+
+    sentences: dict[str, Sentence] = {}
+    dependent_counts: dict[str, int] = {}
+    for (action, scenario), down in _down_by_scenario(results).items():
         workloads = {row.workload for row in down}
         for row in down:
-            if row.workload not in accepted and (
-                dependents := dependencies.dependents(row.workload, workloads)
-            ):
-                state = "is down" if row.verdict is Verdict.FAILED else "may be down"
-                text = f"{start}{row.workload} {state}; {depend_on(dependents)}"
-                _, sentence = merged.setdefault(
-                    text, (-len(dependents), Sentence(row.verdict, text))
-                )
-                sentence.losses += [] if start else [scenario]
+            if row.workload in accepted:
+                continue
+            dependents = dependencies.dependents(row.workload, workloads)
+            if not dependents:
+                continue
 
-    return [sentence.text for _, sentence in sorted(merged.values(), key=lambda pair: pair[0])]
+            state = "is down" if row.verdict is Verdict.FAILED else "may be down"
+            text = f"{_opening(action, scenario)}{row.workload} {state}; {depend_on(dependents)}"
+            sentence = sentences.setdefault(text, Sentence(row.verdict, text))
+            dependent_counts.setdefault(text, len(dependents))
+            if action == "lose":
+                sentence.losses.append(scenario)
+
+    ordered = sorted(sentences, key=lambda text: -dependent_counts[text])
+    return [sentences[text].text for text in ordered]
+
+
+def _down_by_scenario(results: Sequence[Result]) -> dict[tuple[str, str], list[rows.EffectRow]]:
+    """Returns the workloads that lose all of their replicas, by action and scenario."""
+    down: dict[tuple[str, str], list[rows.EffectRow]] = {}
+    for result in results:
+        for row in rows.effects(result):
+            if row.verdict in _OPEN and not row.blocker and row.before and not row.lowest:
+                down.setdefault((row.action, row.scenario), []).append(row)
+    return down
+
+
+def _opening(action: str, scenario: str) -> str:
+    """Returns the start of a sentence. A loss has none, since `Sentence.text` lists all losses with the same effect."""
+    if action == "lose":
+        return ""
+    if action == "upgrade":
+        return "After the upgrade, "
+    return f"After draining {scenario}, "
 
 
 def _was_rehearsed(results: Sequence[Result]) -> bool:
@@ -167,35 +175,28 @@ def _of_result(result: Result) -> Iterator[Sentence]:
     """Yields the summaries of the scenarios, and the findings that they do not mention. Omits what is accepted."""
     findings = [finding for finding in result.findings if finding.verdict in _OPEN]
     scenarios = rows.scenarios(result)
-    accepted = {finding.subject for finding in findings if finding.accepted}
-    # A summary does not show whether it concerns a subject such as "node capacity".
-    usable = scenarios if all(map(objects_in, accepted)) else []
-    summaries = [
-        row for row in usable if row.summary and accepted.isdisjoint(objects_in(row.summary))
-    ]
     losses = {row.scenario for row in scenarios}
-    remaining: dict[str, float] = {}
-    for effect in rows.effects(result):
-        remaining[effect.scenario] = min(
-            remaining.get(effect.scenario, 1), effect.after / max(effect.before, 1)
-        )
 
-    for row in sorted(summaries, key=lambda row: remaining.get(row.scenario, 0)):
+    summaries = _unaccepted_summaries(scenarios, findings)
+    shares = _smallest_shares(result)
+    for row in sorted(summaries, key=lambda row: shares.get(row.scenario, 0)):
         yield _sentence(row.verdict, row.summary, losses)
 
     summarized = "\n".join(row.summary for row in summaries)
     for finding in findings:
-        sentence = _sentence(finding.verdict, _text(finding, has_scenario=bool(scenarios)), losses)
-        if not finding.accepted and _WORST_OF.sub("", sentence.statement) not in summarized:
+        # In a result with scenarios, each of these findings describes its worst scenario.
+        text = _with_subject(finding) if scenarios else f"{finding.subject}: {finding.seen}"
+        sentence = _sentence(finding.verdict, text, losses)
+        is_repeated = _WORST_OF.sub("", sentence.statement) in summarized
+        if not finding.accepted and not is_repeated:
             yield sentence
 
     if result.verdict in _OPEN and not findings:
         yield _sentence(result.verdict, f"{result.check}: {result.reason}", losses)
     if result.verdict is Verdict.PASSED and scenarios:
+        count = plural(len(scenarios), "scenario")
         names = listed([row.scenario for row in scenarios], 3)
-        yield Sentence(
-            Verdict.PASSED, f"No finding in {plural(len(scenarios), 'scenario')}: {names}"
-        )
+        yield Sentence(Verdict.PASSED, f"No finding in {count}: {names}")
 
     for change in rows.changes(result):
         # The others are findings.
@@ -203,16 +204,36 @@ def _of_result(result: Result) -> Iterator[Sentence]:
             yield _sentence(change.verdict, f"{change.subject}: {change.effect}", losses)
 
 
-def _text(finding: Finding, *, has_scenario: bool) -> str:
-    if has_scenario and _SETTING.match(finding.seen):
-        text = finding.seen[0].upper() + finding.seen[1:]
-        if "/" not in finding.subject:
-            return text
-        text, count = re.subn(r"(?<=[,:] )it(?= )", lambda _: finding.subject, text, count=1)
-        if count:
-            return text
+def _unaccepted_summaries(
+    scenarios: Sequence[rows.ScenarioRow], findings: Sequence[Finding]
+) -> list[rows.ScenarioRow]:
+    """Returns the scenarios with a summary that names no accepted subject."""
+    accepted = {finding.subject for finding in findings if finding.accepted}
+    # A summary does not show whether it concerns a subject such as "node capacity".
+    if not all(objects_in(subject) for subject in accepted):
+        return []
+    return [
+        row for row in scenarios if row.summary and accepted.isdisjoint(objects_in(row.summary))
+    ]
 
-    return f"{finding.subject}: {finding.seen}"
+
+def _smallest_shares(result: Result) -> dict[str, float]:
+    """Returns for each scenario the smallest share of its replicas that a workload has afterwards."""
+    shares: dict[str, float] = {}
+    for effect in rows.effects(result):
+        share = effect.after / max(effect.before, 1)
+        shares[effect.scenario] = min(shares.get(effect.scenario, 1), share)
+    return shares
+
+
+def _with_subject(finding: Finding) -> str:
+    """Returns the observation about a scenario as a sentence, with the name of the object in place of "it"."""
+    text = finding.seen[:1].upper() + finding.seen[1:]
+    if text and "/" not in finding.subject:  # the text names the control plane or the nodes itself
+        return text
+
+    text, count = re.subn(r"(?<=[,:] )it(?= )", lambda _: finding.subject, text, count=1)
+    return text if count else f"{finding.subject}: {finding.seen}"
 
 
 def _sentence(verdict: Verdict, text: str, losses: set[str]) -> Sentence:
@@ -224,16 +245,15 @@ def _sentence(verdict: Verdict, text: str, losses: set[str]) -> Sentence:
 
 
 def _unknown(results: Sequence[Result]) -> list[str]:
-    """First the pods that need attention, which have a code, then what no copy can know, then the rest."""
-    reasons: dict[str, dict[str, None]] = {}
-    skipped = [
-        finding for result in results for finding in result.with_verdict(Verdict.NOT_EVALUATED)
-    ]
-    for finding in sorted(
-        skipped, key=lambda f: (f.code in {"", "scaled-to-zero"}, f.subject != _COPY)
-    ):
-        reasons.setdefault(finding.seen, {})[finding.subject] = None
-    return [
-        reason if _COPY in names else f"{listed([*names], 2)}: {reason}"
-        for reason, names in reasons.items()
-    ]
+    """Lists what the checks skipped: first the pods that need attention, which have a code, then what no copy can
+    know, then the rest."""
+    skipped: list[Finding] = []
+    for result in results:
+        skipped += result.with_verdict(Verdict.NOT_EVALUATED)
+    skipped.sort(key=lambda f: (f.code in {"", "scaled-to-zero"}, f.subject != _COPY))
+
+    lines = []
+    for reason, subjects in grouped((f.seen, f.subject) for f in skipped).items():
+        names = list(dict.fromkeys(subjects))
+        lines.append(reason if _COPY in names else f"{listed(names, 2)}: {reason}")
+    return lines

@@ -150,6 +150,7 @@ class GatewayObjects:
 
     ``objects`` lists a kind by API group and name. ``complete`` says whether such a list has all objects of a kind in a
     namespace, which manifests may not. A lookup raises `Inconclusive` if it cannot know whether the object exists.
+    ``namespace_is_assumed`` says whether an object is a manifest that may be applied to another namespace.
     """
 
     def __init__(
@@ -157,7 +158,9 @@ class GatewayObjects:
         objects: Callable[[str, str], list[Object]],
         selected: Callable[[str], bool] = lambda _namespace: True,
         complete: Callable[[str, str], bool] = lambda _kind, _namespace: True,
+        namespace_is_assumed: Callable[[Object], bool] = lambda _obj: False,
     ) -> None:
+        self.namespace_is_assumed = namespace_is_assumed
         self._objects = objects
         self._selected = selected
         self._complete = complete
@@ -274,15 +277,22 @@ class GatewayObjects:
 
         return f"does not allow namespace {namespace} (selector: {text(selector)})"
 
-    def refusal(self, listener: Listener, route: Object) -> str:
-        """Why a listener does not accept a route; empty if it does."""
+    def mismatch(self, listener: Listener, route: Object) -> str:
+        """Why a listener would not accept a route in any namespace; empty if the kind and a host name match."""
         if not listener.supports(route["kind"]):
             return f"does not allow the kind {route['kind']}"
         if all(intersection(listener.hostname, host) is None for host in hostnames(route)):
             return f"has the host name {listener.hostname}, which matches none of the route's"
-        return self.namespace_refusal(
-            listener.parent, mapping(listener.spec, "allowedRoutes"), namespace_of(route)
-        )
+        return ""
+
+    def refusal(self, listener: Listener, route: Object) -> str:
+        """Why a listener does not accept a route; empty if it does."""
+        mismatch = self.mismatch(listener, route)
+        if mismatch:
+            return mismatch
+
+        allowed = mapping(listener.spec, "allowedRoutes")
+        return self.namespace_refusal(listener.parent, allowed, namespace_of(route))
 
     def gateway_of(self, parent: Object) -> Object | None:
         """The Gateway itself, or the Gateway that a ListenerSet extends."""

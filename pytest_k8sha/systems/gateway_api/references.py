@@ -35,9 +35,6 @@ FAILING = {
 }
 """The status by which each condition reports a problem."""
 
-ACROSS_NAMESPACES = ("missing-reference-grant", "route-not-allowed", "listener-set-not-allowed")
-"""The codes of the findings that depend on the namespace of the object."""
-
 
 @dataclass(frozen=True)
 class _Findings:
@@ -56,10 +53,17 @@ class _Findings:
     def unknown(self, reason: str) -> Finding:
         return Finding.inconclusive(self.obj, reason)
 
-    def missing_grant(self, target: Reference, field: str) -> Finding:
+    def in_this_namespace(self, gateways: GatewayObjects, finding: Finding) -> Finding:
+        """Returns a failure that depends on the namespace of the object. It is inconclusive if that is assumed."""
+        if not gateways.namespace_is_assumed(self.obj):
+            return finding
+        reason = f"{finding.seen}, unless it is applied to another namespace (--namespace)"
+        return finding.as_inconclusive(reason)
+
+    def missing_grant(self, gateways: GatewayObjects, target: Reference, field: str) -> Finding:
         kind = self.obj["kind"]
         namespace = namespace_of(self.obj)
-        return self.failed(
+        finding = self.failed(
             f"missing-reference-grant:{target.namespace}/{target.name}",
             f"no ReferenceGrant in namespace {target.namespace} allows its reference to {target}",
             f"create a ReferenceGrant in namespace {target.namespace} with from: [{{group: {GROUP}, kind: {kind}, "
@@ -67,6 +71,7 @@ class _Findings:
             f'to: [{{group: "{target.group}", kind: {target.kind}, name: {target.name}}}]',
             field,
         )
+        return self.in_this_namespace(gateways, finding)
 
     def conclude(self, results: Iterable[Finding], passed: str) -> Iterator[Finding]:
         """The distinct results, and a passing one unless one of them has failed or is inconclusive."""
@@ -163,7 +168,11 @@ def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
                 if accepting:
                     attached.append(accepting)
                 else:
-                    yield _not_attached(findings, target, ref, refusals, field)
+                    finding = _not_attached(findings, target, ref, refusals, field)
+                    # A listener that matches the route can have refused only its namespace.
+                    if any(not gateways.mismatch(listener, route) for listener in refusals):
+                        finding = findings.in_this_namespace(gateways, finding)
+                    yield finding
         except Inconclusive as error:
             yield findings.unknown(error.problem)
 
@@ -244,7 +253,7 @@ def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
 
             yield from _port(findings, service, ref.get("port"), field)
             if not mesh and not gateways.is_granted(route, target):
-                yield findings.missing_grant(target, field)
+                yield findings.missing_grant(gateways, target, field)
         except Inconclusive as error:
             yield findings.unknown(error.problem)
 
@@ -288,7 +297,9 @@ def _gateway(
                 if not gateways.is_granted(parent, target):
                     ignored.add("ResolvedRefs")
                     yield findings.missing_grant(
-                        target, f"spec.listeners[name={listener.name}].tls.certificateRefs"
+                        gateways,
+                        target,
+                        f"spec.listeners[name={listener.name}].tls.certificateRefs",
                     )
             except Inconclusive as error:
                 yield findings.unknown(error.problem)
@@ -312,7 +323,8 @@ def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Fi
     if refusal:
         observation = f"spec.allowedListeners of {subject(gateway)} {refusal}"
         remedy = "select the namespace of the ListenerSet in spec.allowedListeners of the Gateway"
-        yield findings.failed("listener-set-not-allowed", observation, remedy, "spec.parentRef")
+        finding = findings.failed("listener-set-not-allowed", observation, remedy, "spec.parentRef")
+        yield findings.in_this_namespace(gateways, finding)
 
 
 def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Finding]:

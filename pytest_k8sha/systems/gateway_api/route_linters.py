@@ -10,48 +10,42 @@ from pytest_k8sha.systems.gateway_api import references
 from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Finding
+    from pytest_k8sha.extension import Finding, Object
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
 
 def _lint_references(applied: ManifestSet) -> Iterator[Finding]:
-    """An object counts as missing only if the manifests have others of its kind in its namespace. A ReferenceGrant
-    also counts as missing if they have the Services or Secrets that it would belong to."""
-    present = {
+    """Checks the references of the routes and Gateways, as far as the manifests can show them."""
+    kinds_and_namespaces = {
         (manifest.kind, manifest.data["metadata"].get("namespace"))
         for manifest in applied.manifests
         if manifest.group in {"", GROUP, "cert-manager.io"}
     }
+    without_namespace = {
+        subject(manifest.data)
+        for manifest in applied.manifests
+        if manifest.group == GROUP and not manifest.node("metadata.namespace")[1]
+    }
 
-    def complete(kind: str, namespace: str) -> bool:
+    def is_complete(kind: str, namespace: str) -> bool:
+        """An object counts as missing only if the manifests have others of its kind in its namespace."""
         if kind == "Service":
             return applied.shows_services(namespace)
+        if not applied.complete or kind == "Namespace":
+            return False
 
-        kinds = (kind, "Service", "Secret", "Certificate") if kind == "ReferenceGrant" else (kind,)
-        return (
-            applied.complete
-            and kind != "Namespace"
-            and any((name, namespace) in present for name in kinds)
-        )
+        kinds = [kind]
+        if kind == "ReferenceGrant":  # it would be next to the objects that it gives access to
+            kinds += ["Service", "Secret", "Certificate"]
+        return any((name, namespace) in kinds_and_namespaces for name in kinds)
 
-    without_namespace = {
-        subject(m.data)
-        for m in applied.manifests
-        if m.group == GROUP and not m.node("metadata.namespace")[1]
-    }
-    for result in references.references(
-        GatewayObjects(applied.inventory.objects, complete=complete), live=False
-    ):
-        guessed = result.subject in without_namespace and applied.namespace == "default"
-        if (
-            guessed
-            and result.code.startswith(references.ACROSS_NAMESPACES)
-            and "namespace" in result.seen
-        ):
-            reason = f"{result.seen}, unless it is applied to another namespace (--namespace)"
-            yield result.as_inconclusive(reason)
-        else:
-            yield result
+    def namespace_is_assumed(obj: Object) -> bool:
+        return applied.namespace == "default" and subject(obj) in without_namespace
+
+    gateways = GatewayObjects(
+        applied.inventory.objects, complete=is_complete, namespace_is_assumed=namespace_is_assumed
+    )
+    yield from references.references(gateways, live=False)
 
 
 ROUTE_LINTERS = [_lint_references]

@@ -23,10 +23,11 @@ from pytest_k8sha.disaster_recovery.backup.plan import Plan
 from pytest_k8sha.plugin.masking import mask_result
 from pytest_k8sha.reports import exports
 from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.nightly.baseline import ClusterBaseline
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.reports.teams import select
+from pytest_k8sha.reports.teams import select, team_names
 from pytest_k8sha.rules import workloads
 from pytest_k8sha.rules.catalogue import Cause, spec_of
 from pytest_k8sha.rules.check_index import bundled_checks
@@ -110,6 +111,17 @@ def test_each_failed_finding_of_a_bundled_check_has_an_object(record):
 def test_problems_do_not_depend_on_the_wording_of_findings(record):
     assert len({result["check"] for result in rewording.results(record)}) > 80
     rewording.assert_independent_of_wording(record)
+
+
+def test_the_verdicts_for_a_team_do_not_depend_on_the_wording_of_findings_with_an_owner(record):
+    """A finding without an owner is withheld if its message names only other teams, so those are left out here."""
+    record = copy.deepcopy(record)
+    for result in rewording.results(record):
+        result["findings"] = [f for f in result["findings"] if f["object"].get("namespace")]
+
+    reworded = rewording.reworded(record)
+    for team in team_names(merge([record]))[:4]:
+        assert rewording.decisions(reworded, team) == rewording.decisions(record, team)
 
 
 def test_problems_depend_on_the_wording_of_findings_without_objects(record):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of
 from pytest_k8sha.clusters.kube.selectors import selects
-from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
@@ -49,9 +49,8 @@ def container_killer_of(cluster: Cluster) -> ContainerKiller | None:
             return killer
 
     systems = " or ".join(killer.name for killer in CONTAINER_KILLERS) or "a chaos engine"
-    raise NotEvaluated(
-        f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind"
-    )
+    error_type = cluster.capabilities.error_type(["faults:containers"])
+    raise error_type(f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind")
 
 
 class PodsEngine:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from pytest_k8sha.rules.lint import objects, route_rules
 from pytest_k8sha.rules.lint.files import Text
 from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+from pytest_k8sha.systems.gateway_api.objects import GatewayObjects
+from tests import rewording
 
 API = "gateway.networking.k8s.io/v1"
 
@@ -62,3 +66,21 @@ def test_only_what_the_manifests_show_fails(text: str, codes: list[str]) -> None
     assert [
         result.code for result in route_rules.references(applied) if result.ok is False
     ] == codes
+
+
+def verdicts(text: str) -> list[str]:
+    applied = ManifestSet(objects.read(Text("routes.yaml", text)).manifests, "default")
+    findings = route_rules.references(applied)
+    return [finding.verdict for finding in findings if finding.code.startswith("route-not-allowed")]
+
+
+def test_the_verdict_for_a_route_without_namespace_does_not_depend_on_wording(monkeypatch) -> None:
+    """Another namespace may be accepted. Another kind of route is refused in each, whatever the names are."""
+    refuse = GatewayObjects.namespace_refusal
+    words = rewording.random_words(random.Random(0))  # noqa: S311
+    monkeypatch.setattr(GatewayObjects, "namespace_refusal", lambda *args: refuse(*args) and words)
+    text = route(place="web") + gateway("edge", "{from: Same}")
+
+    assert verdicts(text) == ["inconclusive"]
+    other_kind = text.replace("protocol: HTTP", "protocol: TCP")
+    assert verdicts(other_kind.replace("edge", "shared-namespace")) == ["failed"]
