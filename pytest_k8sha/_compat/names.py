@@ -1028,7 +1028,12 @@ NAMES = {
         "scaled_object_name": "systems.keda.autoscaler_generators:scaled_object_name",
     },
     "rules.workloads.service_frontends": {"Front": "ServiceFrontend"},
-    "rules.workloads.spread_terms": {"REVISION_LABELS": "_compat.system_constants:REVISION_LABELS"},
+    "rules.workloads.scheduler.spread_terms": {
+        "REVISION_LABELS": "_compat.system_constants:REVISION_LABELS"
+    },
+    "rules.workloads.scheduler.topology": {
+        "claim_names": "rules.workloads.scheduler.volumes:claim_names"
+    },
     "rules.workloads.workload": {
         "CONTROLLER_LABELS": "_compat.system_constants:CONTROLLER_LABELS",
         "INJECTED_IMAGE": "systems.istio:INJECTED_IMAGE",

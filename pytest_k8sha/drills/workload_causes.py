@@ -21,8 +21,8 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
-from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.objects import Object, budget_selects
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""

@@ -6,7 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready
-from pytest_k8sha.rules.workloads import taints
+from pytest_k8sha.rules.workloads.scheduler import taints
 from pytest_k8sha.whatif.outcomes import FENCING, Cause, Outcome, Scenario
 
 if TYPE_CHECKING:

@@ -22,15 +22,14 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import (
-    node_affinity,
     node_bound_pods,
     node_roles,
     operators,
     owners,
-    taints,
     unmanaged_pods,
 )
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from pytest_k8sha.rules.workloads.taints import tolerates
+from pytest_k8sha.rules.workloads.scheduler.taints import tolerates
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 

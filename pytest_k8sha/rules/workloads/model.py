@@ -16,12 +16,12 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
+from pytest_k8sha.rules.workloads import limit_ranges, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
 from pytest_k8sha.rules.workloads.objects import Object, age, budget_selects, newest, subject
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
 from pytest_k8sha.rules.workloads.state import OBSERVED, is_database, may_keep_data, program_of
-from pytest_k8sha.rules.workloads.taints import admits
 from pytest_k8sha.rules.workloads.workload import Workload, long_running, ports_of, role_of
 
 __all__ = [
@@ -59,7 +59,7 @@ class Inventory(Contents):
     """The workloads of some namespaces, the objects that affect their availability, and the relations between them."""
 
     def __setattr__(self, name: str, value: object) -> None:
-        for cached in ("indexes", "scalable", "_budget_workloads"):
+        for cached in ("indexes", "node_filters", "scalable", "_budget_workloads"):
             self.__dict__.pop(cached, None)
         super().__setattr__(name, value)
 
@@ -67,6 +67,11 @@ class Inventory(Contents):
     def indexes(self) -> Indexes:
         """The lookup tables. They are rebuilt when a list is replaced, so do not modify a list in place."""
         return Indexes(self)
+
+    @cached_property
+    def node_filters(self) -> NodeFilters:
+        """Finds the nodes that accept a pod. All rules share its results."""
+        return NodeFilters(self.nodes, self.resting)
 
     @cached_property
     def scalable(self) -> list[Workload]:
@@ -249,16 +254,18 @@ class Inventory(Contents):
         )
 
     def room(self, workload: Workload, key: str) -> set[str]:
-        """The values of a topology label on the nodes where the scheduler may place a new pod of the workload."""
+        """The values of a topology label on the nodes where the scheduler may place a new pod of the workload now."""
         # Admission may have given its pods more tolerations than the template has.
-        specs = [workload.pod, *(pod["spec"] for pod in self.pods_of(workload))]
-        tolerations = [toleration for spec in specs for toleration in spec.get("tolerations") or []]
-        nodes = [
-            node
-            for node in self.nodes
-            if admits(node, tolerations) and node_affinity.matches(specs[0], node)
-        ]
-        return {_domain(node, key) for node in nodes} - {""}
+        tolerations = list(workload.pod.get("tolerations") or [])
+        for pod in self.pods_of(workload):
+            for toleration in pod["spec"].get("tolerations") or []:
+                if toleration not in tolerations:
+                    tolerations.append(toleration)
+
+        spec = workload.pod | {"tolerations": tolerations}
+        nodes = self.node_filters.feasible(spec, only_schedulable=True)
+        domains = self.domains_by_node(key)
+        return {domains[node] for node in nodes if node in domains}
 
     def domains_by_node(self, key: str) -> dict[str, str]:
         """The value of a topology label by node name, for all nodes that have one, schedulable or not."""

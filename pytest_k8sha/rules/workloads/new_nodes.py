@@ -8,10 +8,11 @@ from functools import cached_property
 from itertools import chain, product
 from typing import Any
 
-from pytest_k8sha.rules.workloads import node_affinity, node_bound_pods
+from pytest_k8sha.rules.workloads import node_bound_pods
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
 Term = list[Mapping[str, Any]]
 

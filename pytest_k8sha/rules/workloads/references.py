@@ -25,8 +25,8 @@ from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.manifests import Manifests, unknown_services
 from pytest_k8sha.rules.workloads.model import HOST, SINGLE_WORKER, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.results import require
+from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 from pytest_k8sha.rules.workloads.selector_targets import selectors
-from pytest_k8sha.rules.workloads.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge

@@ -13,21 +13,22 @@ from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import node_affinity
 from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
-from pytest_k8sha.rules.workloads.scheduling import Obstacle, Scheduling
-from pytest_k8sha.rules.workloads.spread_terms import CONSTRAINTS, Term, terms_of
-from pytest_k8sha.rules.workloads.taints import tolerates
-from pytest_k8sha.rules.workloads.topology import PLACES, REHEARSE, Topology, Volume
+from pytest_k8sha.rules.workloads.scheduler import node_affinity
+from pytest_k8sha.rules.workloads.scheduler.search import Obstacle, Scheduling
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import CONSTRAINTS, Term, terms_of
+from pytest_k8sha.rules.workloads.scheduler.taints import tolerates
+from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, REHEARSE, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.scheduler.volumes import Tie, Volume
 
 RULE = "a required spread constraint leaves room for the replacement of a lost replica"
 ONE_REPLICA = "one replica cannot be spread (see AVL-WRK-001)"
@@ -108,11 +109,13 @@ def check_replaceable(inventory: Inventory, judge: Judge) -> None:
 
 
 class _Replacement:
+    """Judges one workload: first each required term and each volume alone, and then all of them together."""
+
     def __init__(self, topology: Topology, workload: Workload) -> None:
         self._topology = topology
         self._inventory = topology.inventory
         self._workload = workload
-        # It may be above its minimum.
+        # An autoscaler may have scaled it above its minimum.
         self._replicas = max(self._inventory.wanted(workload), workload.replicas)
         self._terms = [term for term in terms_of(workload) if term.hard]
         self._spec = topology.specs(workload)[0]
@@ -122,20 +125,25 @@ class _Replacement:
 
     def results(self) -> list[Finding]:
         workload = self._workload
-        volumes = self._topology.volumes(self._workload)
-        results = [*filter(None, map(self._term, self._terms)), *self._volumes(volumes or [])]
+        volumes = self._topology.volumes(workload)
+
+        results = []
+        for term in self._terms:
+            result = self._judge_term(term)
+            if result:
+                results.append(result)
+
+        results.extend(self._judge_volumes(volumes or []))
         if volumes is None:
             reason = "listing PersistentVolumeClaims or PersistentVolumes is forbidden, so its volumes were not checked"
             results.append(Finding.inconclusive(workload, reason))
 
-        if self._topology.nodes and not any(
-            result.is_failed or result.is_inconclusive for result in results
-        ):
-            results += filter(None, self._together())
+        if self._topology.nodes and not _has_open_result(results):
+            results.extend(self._judge_together())
 
-        if any(
-            r.is_failed or r.is_inconclusive or r.subject == self._subject(HOST) for r in results
-        ):
+        # A replica that cannot leave its zone is only named. One that cannot leave its node is never replaced.
+        is_skipped_for_nodes = any(result.subject == self._subject(HOST) for result in results)
+        if _has_open_result(results) or is_skipped_for_nodes:
             return results
 
         observation = (
@@ -143,84 +151,92 @@ class _Replacement:
         )
         return [Finding.passed(workload, "; ".join([observation, *self._notes])), *results]
 
-    def _term(self, term: Term) -> Finding | None:
-        misspelt = term.key not in PLACES and MISSPELT_KEY.fullmatch(term.key)
-        if not self._inventory.domains_by_node(term.key) and (misspelt or self._topology.nodes):
-            # Such anti-affinity has no effect.
-            return self._unknown_key(term) if term.is_constraint else None
+    def _judge_term(self, term: Term) -> Finding | None:
+        # Without nodes, as in the linter, only a misspelt key is known to be on no node.
+        is_on_no_node = not self._inventory.domains_by_node(term.key)
+        if is_on_no_node and (_meant_key(term.key) or self._topology.nodes):
+            if not term.is_constraint:
+                return None  # such anti-affinity has no effect
+            return self._judge_unknown_key(term)
+
         if not term.selects_self:
             return None
         if len(self._ties(term.key)) >= max(1, len(self._inventory.pods_of(self._workload))):
-            return None  # the volumes decide
+            return None  # no pod can leave its domain, so the volumes decide
         if term.is_constraint:
-            return self._constraint(term)
-        return self._anti_affinity(term)
+            return self._judge_constraint(term)
+        return self._judge_anti_affinity(term)
 
-    def _unknown_key(self, term: Term) -> Finding | None:
-        match = MISSPELT_KEY.fullmatch(term.key) if term.key not in PLACES else None
-        remedy = f"label the nodes with {term.key}, or set {term.field}.topologyKey to a label that they have"
-        if match:
-            remedy = f"set {term.field}.topologyKey: {HOST if match['host'] else ZONE}"
+    def _judge_unknown_key(self, term: Term) -> Finding | None:
+        key = term.key
+        field = f"{term.field}.topologyKey"
+        observation = f"no node has the label {key}, so DoNotSchedule keeps every new pod Pending"
 
-        observation = (
-            f"no node has the label {term.key}, so DoNotSchedule keeps every new pod Pending"
-        )
-        failure = self._failure(
-            term.key, "unknown-topology-key", observation, remedy, f"{term.field}.topologyKey"
-        )
-        if match:
-            return failure
+        meant = _meant_key(key)
+        if meant:  # no autoscaler adds a node with a misspelt label
+            remedy = f"set {field}: {meant}"
+            return self._failure(key, "unknown-topology-key", observation, remedy, field)
 
-        return self._unless_added(failure, term.key, 1)
+        remedy = f"label the nodes with {key}, or set {field} to a label that they have"
+        failure = self._failure(key, "unknown-topology-key", observation, remedy, field)
+        return self._unless_added(failure, key, 1)
 
-    def _constraint(self, term: Term) -> Finding | None:
+    def _judge_constraint(self, term: Term) -> Finding | None:
+        """In three cases the global minimum is 0 after a loss, so that each domain accepts only maxSkew replicas."""
         key = term.key
         skew = term.max_skew
-        least = term.min_domains
+        min_domains = term.min_domains
         replicas = self._replicas
         domain = PLACES.get(key, key)
-        honors = term.honors
-        excluded = term.obj.get("nodeAffinityPolicy") == "Ignore" and (
-            self._topology.domains([{}], key, taints=False)
-            - self._topology.domains([self._spec], key, taints=False)
-        )
-        if honors and least == 1 and not excluded:
+        counts_excluded = self._counts_excluded_domains(term)
+        if term.honors and min_domains == 1 and not counts_excluded:
             return None
 
         left = len(self._inventory.room(self._workload, key)) - 1
-        needed = math.ceil(replicas / skew) - left
-        if needed <= 0:
+        missing = math.ceil(replicas / skew) - left
+        if missing <= 0:
             return None
 
         lower = f"lower {term.field}.minDomains to {max(1, left)}"
-        if not honors:
+        if not term.honors:
             field = f"{term.field}.nodeTaintsPolicy"
             effect = f"a lost {domain} still counts as an empty one, and replacements stay Pending until it is back"
             observation = f"nodeTaintsPolicy Ignore with maxSkew {skew}: {effect}"
-            remedy = f"set {field}: Honor" + (f", and {lower}" if 0 < left < least else "")
+            remedy = f"set {field}: Honor"
+            if 0 < left < min_domains:
+                remedy = f"{remedy}, and {lower}"
             failure = self._failure(key, "node-taints-ignored", observation, remedy, field)
-            return self._unless_added(failure, key, needed)
+            return self._unless_added(failure, key, missing)
 
-        if excluded:
+        if counts_excluded:
             field = f"{term.field}.nodeAffinityPolicy"
             observation = (
                 f"nodeAffinityPolicy Ignore: a {domain} that its node selector excludes counts as an empty one, so "
                 f"after one is lost, the other {domain}s fit {max(0, left) * skew} of {replicas} replicas"
             )
-            failure = self._failure(
-                key, "node-affinity-ignored", observation, f"set {field}: Honor", field
-            )
-            return self._unless_added(failure, key, needed)
-        if not 0 <= left < least:
+            remedy = f"set {field}: Honor"
+            failure = self._failure(key, "node-affinity-ignored", observation, remedy, field)
+            return self._unless_added(failure, key, missing)
+
+        if not 0 <= left < min_domains:
             return None
 
         effect = f"the other {domain}s fit {left * skew} of {replicas} replicas, and the others stay Pending"
-        observation = f"minDomains {least} with maxSkew {skew}: after one is lost, {effect}"
+        observation = f"minDomains {min_domains} with maxSkew {skew}: after one is lost, {effect}"
         remedy = f"{lower}, or add {domain}s" if left else self._more_domains(key)
         failure = self._failure(key, "min-domains", observation, remedy, f"{term.field}.minDomains")
-        return self._unless_added(failure, key, min(needed, least - left))
+        return self._unless_added(failure, key, min(missing, min_domains - left))
 
-    def _anti_affinity(self, term: Term) -> Finding | None:
+    def _counts_excluded_domains(self, term: Term) -> bool:
+        """Whether a constraint counts a domain that the node selector excludes, and that therefore stays empty."""
+        if term.obj.get("nodeAffinityPolicy") != "Ignore":
+            return False
+
+        every = self._topology.domains([{}], term.key, taints=False)
+        selected = self._topology.domains([self._spec], term.key, taints=False)
+        return bool(every - selected)
+
+    def _judge_anti_affinity(self, term: Term) -> Finding | None:
         key = term.key
         replicas = self._replicas
         count = len(self._inventory.room(self._workload, key))
@@ -232,136 +248,146 @@ class _Replacement:
         observation = (
             f"required anti-affinity and {replicas} replicas need {need}; {count} can run it"
         )
-        alternative = f"if two replicas may share a {domain}, use {CONSTRAINTS} with nodeTaintsPolicy: Honor instead"
-        remedy = self._more_domains(key) + (f", or, {alternative}" if count > 1 else "")
+        remedy = self._more_domains(key)
+        if count > 1:
+            alternative = f"use {CONSTRAINTS} with nodeTaintsPolicy: Honor instead"
+            remedy = f"{remedy}, or, if two replicas may share a {domain}, {alternative}"
+
         failure = self._failure(key, "anti-affinity-without-spare", observation, remedy, term.field)
         return self._unless_added(failure, key, replicas + 1 - count)
 
     def _more_domains(self, key: str) -> str:
-        selectors = " and ".join(
-            f"{name} {text}" for name, text in node_affinity.describe(self._spec).items()
-        )
-        return f"add {PLACES.get(key, key)}s" + (f" that match {selectors}" if selectors else "")
+        """Returns the remedy that adds nodes or zones."""
+        remedy = f"add {PLACES.get(key, key)}s"
+        selectors = [f"{name} {text}" for name, text in node_affinity.describe(self._spec).items()]
+        if not selectors:
+            return remedy
+        return f"{remedy} that match {' and '.join(selectors)}"
 
-    def _volumes(self, volumes: list[Volume]) -> Iterator[Finding]:
-        topology = self._topology
-        workload = self._workload
-        for volume in volumes if topology.nodes else ():
-            mounting = topology.matching(volume.affinity, taints=False)
-            if any(mounting & topology.matching(spec) for spec in topology.specs(workload)):
-                continue
+    def _judge_volumes(self, volumes: list[Volume]) -> Iterator[Finding]:
+        if self._topology.nodes:
+            for volume in volumes:
+                conflict = self._judge_mount(volume)
+                if conflict:
+                    yield conflict
+                    return
 
-            affinity = node_affinity.describe(volume.affinity)["affinity.nodeAffinity"]
-            volume_text = f"PersistentVolume {volume.name}, which requires {affinity}"
-            text = f"no node that accepts {volume.pod} can mount {volume_text}"
-            remedy = f"add a node with {affinity} that accepts the pod, or restore the data into a new volume"
-            failure = self._failure(
-                HOST, "volume-node-affinity-conflict", text, remedy, f"{POD}.volumes"
-            )
-            result = self._unless_added(failure, HOST, 1, volume.pod)
-            if result:
-                yield result
-                return
-
-        for key, domain in PLACES.items():
+        for key in PLACES:
             ties = list(self._ties(key).values())
-            names = listed(ties, LISTED)
-            cause = (
-                confinement(topology, workload, key)
-                if ties and (key == HOST or topology.zoned)
-                else None
-            )
-            if (
-                cause
-                and len({tie.domain for tie in ties}) == 1
-                and len(ties) >= len(self._inventory.pods_of(workload))
-            ):
-                observation = f"the loss of {domain} {ties[0].domain} stops all replicas, and none can move: {names}"
-                yield self._failure(
-                    key, "volumes-in-one-domain", observation, cause.remedy, cause.field
-                )
-            elif ties:
-                yield self._skipped(
-                    key, f"{names}; such a replica is not replaced while its {domain} is down"
-                )
+            if ties:
+                yield self._judge_ties(key, ties)
 
-    def _together(self) -> Iterator[Finding | None]:
-        """The worst obstacle for a node and for a zone, with all terms, node selectors, taints and volumes at once."""
+    def _judge_mount(self, volume: Volume) -> Finding | None:
+        """Fails if no node both accepts the pod and can mount its volume."""
         topology = self._topology
-        workload = self._workload
-        lasting = [
-            t for t in self._spec.get("tolerations") or () if t.get("tolerationSeconds") is None
-        ]
-        if any(tolerates(toleration, taint) for toleration in lasting for taint in UNREACHABLE):
-            yield self._skipped(
-                HOST, "its pods tolerate an unreachable node, so a lost replica may stay on it"
-            )
+        mounting = topology.matching(volume.affinity, taints=False)
+        if any(mounting & topology.matching(spec) for spec in topology.specs(self._workload)):
+            return None
 
-        cause = topology.dependence(workload)
+        affinity = node_affinity.describe(volume.affinity)["affinity.nodeAffinity"]
+        volume_text = f"PersistentVolume {volume.name}, which requires {affinity}"
+        text = f"no node that accepts {volume.pod} can mount {volume_text}"
+        remedy = f"add a node with {affinity} that accepts the pod, or restore the data into a new volume"
+        field = f"{POD}.volumes"
+        failure = self._failure(HOST, "volume-node-affinity-conflict", text, remedy, field)
+        return self._unless_added(failure, HOST, 1, volume.pod)
+
+    def _judge_ties(self, key: str, ties: list[Tie]) -> Finding:
+        """Fails if volumes tie all replicas to the same domain. Otherwise names the replicas that cannot move."""
+        domain = PLACES[key]
+        names = listed(ties, LISTED)
+
+        cause = None
+        if key == HOST or self._topology.zoned:
+            cause = confinement(self._topology, self._workload, key)
+
+        is_one_domain = len({tie.domain for tie in ties}) == 1
+        are_all_tied = len(ties) >= len(self._inventory.pods_of(self._workload))
+        if not (cause and is_one_domain and are_all_tied):
+            reason = f"{names}; such a replica is not replaced while its {domain} is down"
+            return self._skipped(key, reason)
+
+        observation = (
+            f"the loss of {domain} {ties[0].domain} stops all replicas, and none can move: {names}"
+        )
+        return self._failure(key, "volumes-in-one-domain", observation, cause.remedy, cause.field)
+
+    def _judge_together(self) -> Iterator[Finding]:
+        """Yields the worst obstacle for a node and for a zone, with all filters at once."""
+        workload = self._workload
+        if _tolerates_unreachable_node(self._spec):
+            reason = "its pods tolerate an unreachable node, so a lost replica may stay on it"
+            yield self._skipped(HOST, reason)
+
+        cause = self._topology.dependence(workload)
         if cause:
-            yield Finding.inconclusive(
-                workload, f"the node of a replacement also depends on {cause}; {REHEARSE}"
-            )
+            reason = f"the node of a replacement also depends on {cause}; {REHEARSE}"
+            yield Finding.inconclusive(workload, reason)
             return
 
         pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]
-        every = Scheduling(topology, workload, pods, workload.replicas).obstacles()
-        # Those are named.
-        obstacles = [o for o in every if o.terms or not (o.certain and self._ties(o.key))]
-        for of_domain in filter(None, ([o for o in obstacles if o.key == key] for key in PLACES)):
-            yield self._blocked(max(of_domain, key=lambda o: (bool(o.terms), o.certain)))
+        by_key: dict[str, list[Obstacle]] = {key: [] for key in PLACES}
+        for obstacle in Scheduling(self._topology, workload, pods, workload.replicas).obstacles():
+            # `_judge_ties` has already named the pods that a volume keeps from moving.
+            is_named = not obstacle.terms and obstacle.certain and self._ties(obstacle.key)
+            if not is_named:
+                by_key[obstacle.key].append(obstacle)
 
-    def _blocked(self, obstacle: Obstacle) -> Finding | None:
-        key, event, certain, terms, pod, pending = obstacle
-        rules = " and ".join(
-            f"{term.description} over {PLACES.get(term.key, term.key)}s" for term in terms
-        )
-        cause = (
-            "no other node accepts it"
-            if certain
-            else "there are too many possible placements to evaluate"
-        )
-        cause = f"no remaining node satisfies {rules}" if rules else cause
-        observation = f"{event}, a replica {'stays' if certain else 'may stay'} Pending: {cause}"
-        constraint = min(
-            (t for t in terms if t.is_constraint), key=lambda term: term.key != HOST, default=None
-        )
-        tie = self._ties(HOST).get(pod) or self._ties(ZONE).get(pod)
-        if not certain:
-            result = Finding.inconclusive(
-                self._subject(key), f"{observation}; {REHEARSE}", about=self._workload
-            )
-        elif constraint:
-            code = "volumes-exceed-max-skew" if tie else "constraints-conflict"
-            field = constraint.field
+        for obstacles in by_key.values():
+            if not obstacles:
+                continue
+
+            worst = max(obstacles, key=lambda obstacle: (bool(obstacle.terms), obstacle.certain))
+            key, missing = _missing_domains(worst)
+            result = self._unless_added(self._judge_obstacle(worst), key, missing, worst.pod)
+            if result:
+                yield result
+
+    def _judge_obstacle(self, obstacle: Obstacle) -> Finding:
+        key = obstacle.key
+        observation = _describe(obstacle)
+        tie = self._ties(HOST).get(obstacle.pod) or self._ties(ZONE).get(obstacle.pod)
+        if not obstacle.certain:
+            reason = f"{observation}; {REHEARSE}"
+            return Finding.inconclusive(self._subject(key), reason, about=self._workload)
+
+        constraints = [term for term in obstacle.terms if term.is_constraint]
+        if constraints:
+            # Relax the one over nodes, so that the spread over zones stays required.
+            relaxed = min(constraints, key=lambda term: term.key != HOST)
+            field = relaxed.field
             remedy = (
                 f"set {field}.whenUnsatisfiable: ScheduleAnyway, so that it is only a preference"
             )
-            result = self._failure(
-                constraint.key, code, f"{observation}; {tie}" if tie else observation, remedy, field
-            )
-        elif terms and not tie:
-            result = self._failure(
-                key, "no-spare-node", observation, self._more_domains(terms[0].key), terms[0].field
-            )
-        else:
-            result = self._skipped(key, observation)
+            code = "constraints-conflict"
+            if tie:
+                code = "volumes-exceed-max-skew"
+                observation = f"{observation}; {tie}"
+            return self._failure(relaxed.key, code, observation, remedy, field)
 
-        lacking = (
-            HOST if any(term.key == HOST for term in terms) else terms[0].key if terms else key
-        )
-        return self._unless_added(result, lacking, pending if lacking == HOST else 1, pod)
+        if obstacle.terms and not tie:
+            term = obstacle.terms[0]
+            remedy = self._more_domains(term.key)
+            return self._failure(key, "no-spare-node", observation, remedy, term.field)
+
+        return self._skipped(key, observation)
 
     def _unless_added(
         self, failure: Finding, key: str, needed: int, pod: str = ""
     ) -> Finding | None:
-        """None if an autoscaler would add the ``needed`` domains where the volumes of ``pod`` are, and an inconclusive
-        result if that is unknown."""
-        domains = {name: tie.domain for name in PLACES if (tie := self._ties(name).get(pod))}
-        spec = {**self._spec, "nodeSelector": (self._spec.get("nodeSelector") or {}) | domains}
-        growth = self._topology.autoscalers.growth(
-            spec, key, self._inventory.room(self._workload, key), needed
-        )
+        """Returns the failure, unless a node autoscaler would add the ``needed`` domains of ``key``.
+
+        The result is inconclusive if that is unknown. New nodes must be where the volumes of ``pod`` are.
+        """
+        selector = dict(self._spec.get("nodeSelector") or {})
+        for label in PLACES:
+            tie = self._ties(label).get(pod)
+            if tie:
+                selector[label] = tie.domain
+
+        spec = self._spec | {"nodeSelector": selector}
+        existing = self._inventory.room(self._workload, key)
+        growth = self._topology.autoscalers.growth(spec, key, existing, needed)
         if growth.domains >= needed:
             self._notes[growth.reason] = None
             return None
@@ -383,16 +409,57 @@ class _Replacement:
         return Finding.skipped(self._subject(key), reason, about=self._workload)
 
     def _failure(self, key: str, code: str, observation: str, remedy: str, field: str) -> Finding:
-        subject = self._subject(key)
-        code = f"{code}:{PLACES.get(key, key)}"
-        about = self._workload
         return Finding.failed(
-            subject,
+            self._subject(key),
             observation,
             rule=RULE,
             remedy=remedy,
-            about=about,
+            about=self._workload,
             field=field,
-            name=str(about),
-            code=code,
+            name=str(self._workload),
+            code=f"{code}:{PLACES.get(key, key)}",
         )
+
+
+def _has_open_result(results: list[Finding]) -> bool:
+    return any(result.is_failed or result.is_inconclusive for result in results)
+
+
+def _meant_key(key: str) -> str:
+    """Returns `HOST` or `ZONE` for a misspelling of it; empty for any other key."""
+    match = MISSPELT_KEY.fullmatch(key)
+    if key in PLACES or not match:
+        return ""
+    return HOST if match["host"] else ZONE
+
+
+def _tolerates_unreachable_node(spec: Object) -> bool:
+    for toleration in spec.get("tolerations") or ():
+        # Admission gives every pod a toleration that ends after 300 seconds.
+        is_lasting = toleration.get("tolerationSeconds") is None
+        if is_lasting and any(tolerates(toleration, taint) for taint in UNREACHABLE):
+            return True
+    return False
+
+
+def _describe(obstacle: Obstacle) -> str:
+    rules = [
+        f"{term.description} over {PLACES.get(term.key, term.key)}s" for term in obstacle.terms
+    ]
+    if rules:
+        cause = f"no remaining node satisfies {' and '.join(rules)}"
+    elif obstacle.certain:
+        cause = "no other node accepts it"
+    else:
+        cause = "there are too many possible placements to evaluate"
+
+    stays = "stays" if obstacle.certain else "may stay"
+    return f"{obstacle.event}, a replica {stays} Pending: {cause}"
+
+
+def _missing_domains(obstacle: Obstacle) -> tuple[str, int]:
+    """Returns the topology key and the number of the new domains that would remove an obstacle."""
+    keys = [term.key for term in obstacle.terms] or [obstacle.key]
+    if HOST in keys:
+        return HOST, obstacle.pending
+    return keys[0], 1

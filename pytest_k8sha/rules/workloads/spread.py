@@ -23,14 +23,14 @@ from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload, is_ready
 from pytest_k8sha.rules.workloads.remedies import for_any_kind
 from pytest_k8sha.rules.workloads.replacements import ONE_REPLICA, replaceable
-from pytest_k8sha.rules.workloads.spread_terms import (
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
     Term,
     described,
     own_labels,
     terms_of,
 )
-from pytest_k8sha.rules.workloads.topology import PLACES, Topology
+from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:

@@ -35,9 +35,9 @@ from pytest_k8sha.rules.workloads.objects import is_terminated, value_at
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
 from pytest_k8sha.rules.workloads.restarts.placement import Placement
-from pytest_k8sha.rules.workloads.scheduling import Scheduling
-from pytest_k8sha.rules.workloads.spread_terms import required_terms
-from pytest_k8sha.rules.workloads.topology import Topology
+from pytest_k8sha.rules.workloads.scheduler.search import Scheduling
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import required_terms
+from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge

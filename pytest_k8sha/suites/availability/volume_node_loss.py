@@ -29,8 +29,8 @@ from pytest_k8sha.faults.probes.measurement import Measurement, read_back
 from pytest_k8sha.faults.probes.outage import Fault, Outage, span
 from pytest_k8sha.faults.probes.volume_store import VolumeStore, volume_store
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.inventory import is_judged
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
 from pytest_k8sha.suites.availability import control_sets
 
 if TYPE_CHECKING:

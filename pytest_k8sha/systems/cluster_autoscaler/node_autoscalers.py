@@ -9,9 +9,10 @@ from functools import cached_property
 from typing import Any
 
 from pytest_k8sha.extension import Finding, NodeAutoscaler, Object, annotations_of
-from pytest_k8sha.rules.workloads import node_affinity, node_roles, taints
+from pytest_k8sha.rules.workloads import node_roles
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
 
 STATUS = "cluster-autoscaler-status"
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"

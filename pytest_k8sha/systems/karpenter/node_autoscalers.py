@@ -18,9 +18,9 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     labels_of,
 )
-from pytest_k8sha.rules.workloads import node_affinity, taints
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
 
 GROUP = "karpenter.sh"
 NODE_POOL = "karpenter.sh/nodepool"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.rules.workloads.node_affinity import holds
+from pytest_k8sha.rules.workloads.scheduler.node_affinity import holds
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object

@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import subject, value_at
 from pytest_k8sha.rules.workloads.remedies import workload_of
-from pytest_k8sha.rules.workloads.topology import Topology
+from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -13,7 +13,7 @@ from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.spread_terms import terms_of
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

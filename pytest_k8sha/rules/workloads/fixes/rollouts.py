@@ -12,9 +12,9 @@ from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 from pytest_k8sha.rules.workloads.container_fields import field_path
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
-from pytest_k8sha.rules.workloads.spread_terms import terms_of
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
+from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data
-from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:

@@ -12,9 +12,10 @@ from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
-from pytest_k8sha.rules.workloads.scheduling import Scheduling
-from pytest_k8sha.rules.workloads.spread_terms import REQUIRED, required_terms, terms_of
-from pytest_k8sha.rules.workloads.topology import PLACES, Topology, claim_names
+from pytest_k8sha.rules.workloads.scheduler.search import Scheduling
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import REQUIRED, required_terms, terms_of
+from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
+from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

@@ -20,7 +20,7 @@ from pytest_k8sha.rules.workloads.objects import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.pod_resources import containers
-from pytest_k8sha.rules.workloads.topology import claim_names
+from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.restarts.lookup import Lookup

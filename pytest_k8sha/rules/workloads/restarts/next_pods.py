@@ -19,7 +19,7 @@ from pytest_k8sha.rules.workloads.objects import (
     owner_of,
     value_at,
 )
-from pytest_k8sha.rules.workloads.topology import claim_names
+from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from pytest_k8sha.clusters.providers.twin import provider, reader
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal
-from pytest_k8sha.rules.workloads.topology import claim_names
+from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.whatif import sweep
 from pytest_k8sha.whatif.change import settling
 from pytest_k8sha.whatif.outcomes import Effect, Outcome, Scenario

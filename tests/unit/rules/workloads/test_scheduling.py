@@ -11,9 +11,10 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import replacements, scheduling, spread, updates
+from pytest_k8sha.rules.workloads import replacements, spread, updates
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.topology import Topology
+from pytest_k8sha.rules.workloads.scheduler import search
+from pytest_k8sha.rules.workloads.scheduler.topology import Topology
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
 from tests.unit.rules.workloads.test_placement import (
     BOTH,
@@ -193,7 +194,7 @@ def test_a_rule_that_other_pods_decide_is_inconclusive(pod: Object, other: Objec
 
 
 def test_too_many_placements_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scheduling, "MAX_WORK", 1)
+    monkeypatch.setattr(search, "MAX_WORK", 1)
     assert outcome(spread.replaceable(running(BOTH, 3))) == "inconclusive"
 
 
@@ -275,7 +276,7 @@ def test_the_search_agrees_with_trying_every_node(seed: int) -> None:
     for node, zone in zip(cluster_nodes, zones, strict=True):
         node["metadata"]["labels"][ZONE] = f"zone-{zone}"
     topology = Topology(inventory(subject, nodes=cluster_nodes, pods=own))
-    obstacles = list(scheduling.Scheduling(topology, subject, own, replicas).obstacles())
+    obstacles = list(search.Scheduling(topology, subject, own, replicas).obstacles())
     for key, domains in ((HOST, list(range(len(zones)))), (ZONE, zones)):
         results = []
         for lost in set(domains):

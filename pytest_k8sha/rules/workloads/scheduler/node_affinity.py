@@ -14,43 +14,41 @@ NODE_NAME = "metadata.name"
 
 def matches(pod_spec: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
     """Whether the node has all labels of the ``nodeSelector``, and matches one term of the required affinity."""
-    labels = labels_of(node)
-    if not (pod_spec.get("nodeSelector") or {}).items() <= labels.items():
+    selector = pod_spec.get("nodeSelector") or {}
+    if not selector.items() <= labels_of(node).items():
         return False
 
     required = _required(pod_spec)
     if not required:
         return True
+    return any(_matches_term(term, node) for term in required.get("nodeSelectorTerms") or [])
 
-    values = {"matchExpressions": labels, "matchFields": {NODE_NAME: node["metadata"]["name"]}}
-    for term in required.get("nodeSelectorTerms") or []:
-        results = [
-            holds(requirement, values[key]) for key in values for requirement in term.get(key) or []
-        ]
-        if results and all(results):  # an empty term matches no node
-            return True
-    return False
+
+def _matches_term(term: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
+    labels = labels_of(node)
+    fields = {NODE_NAME: node["metadata"]["name"]}
+    results = [holds(requirement, labels) for requirement in term.get("matchExpressions") or []]
+    results += [holds(requirement, fields) for requirement in term.get("matchFields") or []]
+    return bool(results) and all(results)  # an empty term matches no node
 
 
 def terms(pod_spec: Mapping[str, Any]) -> list[list[Mapping[str, Any]]]:
-    """The ``nodeSelector`` and the required affinity as alternatives, each a list of requirements."""
+    """Returns the ``nodeSelector`` and the required affinity as alternatives, each a list of requirements."""
     labels = pod_spec.get("nodeSelector") or {}
     selector: list[Mapping[str, Any]] = [
-        {"key": k, "operator": "In", "values": [v]} for k, v in labels.items()
+        {"key": key, "operator": "In", "values": [value]} for key, value in labels.items()
     ]
     required = _required(pod_spec)
     if not required:
         return [selector]
 
-    parts = (
-        (t.get("matchExpressions"), t.get("matchFields"))
-        for t in required.get("nodeSelectorTerms") or []
-    )
-    return [
-        [*selector, *(by_label or []), *(by_field or [])]
-        for by_label, by_field in parts
-        if by_label or by_field
-    ]
+    alternatives = []
+    for term in required.get("nodeSelectorTerms") or []:
+        by_label = term.get("matchExpressions") or []
+        by_field = term.get("matchFields") or []
+        if by_label or by_field:  # an empty term matches no node
+            alternatives.append([*selector, *by_label, *by_field])
+    return alternatives
 
 
 def requiring(selector: Mapping[str, Any]) -> dict[str, Any]:
