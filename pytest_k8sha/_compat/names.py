@@ -271,7 +271,9 @@ NAMES = {
     "systems.linkerd.lint_rules": {"ANNOTATED": "systems.linkerd.policy_rules:ANNOTATED"},
     "rules.lint.text_files": {"TextMistake": "_compat.lint:TextMistake"},
     "systems.vcluster.values": {"ValueMistake": "_compat.lint:ValueMistake"},
+    "rules.lint.rule_runner": {"Outcome": "RuleResults"},
     "rules.lint.objects": {
+        "CODES": "rules.lint.validation:CODES",
         "SPECIFIED": "rules.lint.kinds:SPECIFIED",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
         "RULES": "_compat.lint_tables:OBJECT_RULES",

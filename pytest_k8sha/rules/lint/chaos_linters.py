@@ -21,7 +21,19 @@ Identity = tuple[str, str, str]
 
 @dataclass(frozen=True)
 class ManifestLinter:
-    """The lint rules for the manifests of one API group."""
+    """The rules of ``k8sha chaos lint`` for the manifests of one API group::
+
+    ENDLESS = Rule("EXA-001", "error", "A fault without a duration", "It never ends.", "set spec.duration")
+
+    def check(report, root, schemas, has_anchors):
+        if root.text("apiVersion") != "chaos.example.com/v1":
+            return None
+        if not root.text("spec", "duration"):
+            report.add(ENDLESS, root, "it has no duration")
+        return "Fault", root.text("metadata", "namespace") or "", root.text("metadata", "name") or ""
+
+    ManifestLinter("chaos.example.com", [ENDLESS], check)
+    """
 
     group: str
     rules: Sequence[Rule]

@@ -45,26 +45,35 @@ def _is_everything(peer: Object) -> bool:
 
 @lint_rule(CUTS_OFF_SYSTEM, kinds=_KINDS)
 def admin_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
-    policies = [other for kind in _KINDS for other in scope.anywhere(*kind)]
+    """Reports a rule that denies all traffic of all pods, if no admin policy makes an exception."""
+    if not _is_everything(value_at(policy, "spec.subject") or {}):
+        return
+
+    # A NetworkPolicy takes precedence over the baseline.
     is_baseline = (
         policy["kind"].startswith("Baseline") or value_at(policy, "spec.tier") == "Baseline"
     )
-    if not _is_everything(value_at(policy, "spec.subject") or {}) or (
-        is_baseline and has_system_policy(scope)
-    ):
+    if is_baseline and has_system_policy(scope):
         return
 
     for direction, peers in (("ingress", "from"), ("egress", "to")):
-        if all(
-            rule["action"] == "Deny"
-            for other in policies
-            for rule in value_at(other, f"spec.{direction}") or ()
-        ):
-            for index, rule in enumerate(value_at(policy, f"spec.{direction}") or ()):
-                if not rule.keys() & {"ports", "protocols"} and any(
-                    map(_is_everything, rule[peers])
-                ):
-                    yield denies_system(FieldPath(policy, ("spec", direction, index)), direction)
+        if _has_exception(scope, direction):
+            continue
+
+        for index, rule in enumerate(value_at(policy, f"spec.{direction}") or ()):
+            has_ports = rule.keys() & {"ports", "protocols"}
+            if not has_ports and any(_is_everything(peer) for peer in rule[peers]):
+                yield denies_system(FieldPath(policy, ("spec", direction, index)), direction)
+
+
+def _has_exception(scope: Scope, direction: str) -> bool:
+    """Whether any admin policy has a rule for a direction that does not deny."""
+    for kind in _KINDS:
+        for policy in scope.anywhere(*kind):
+            rules = value_at(policy, f"spec.{direction}") or ()
+            if any(rule["action"] != "Deny" for rule in rules):
+                return True
+    return False
 
 
 def has_system_policy(scope: Scope) -> bool:

@@ -23,7 +23,15 @@ _TEMPLATE = re.compile(r"[:-] +\{\{")
 
 @dataclass(frozen=True)
 class ConfigFormat:
-    """A YAML file of a system that is not a Kubernetes object. `lint_rule` sets ``mistakes``."""
+    """A YAML file of a system that is not a Kubernetes object. `lint_rule` sets ``mistakes``::
+
+    CACHE_CONFIG = ConfigFormat(lambda text: "cache_servers:" in text, name="the configuration of the cache")
+
+    @lint_rule(NO_SERVERS, files=CACHE_CONFIG)
+    def servers(at, scope):
+        if not at.obj["cache_servers"]:
+            yield NO_SERVERS.failed("no-servers", at / "cache_servers", "it lists no server")
+    """
 
     recognizes: Callable[[str], bool]
     """Whether a text has this format. It gets every key of every ConfigMap, so it must be fast."""
@@ -70,36 +78,43 @@ def lint_file(text: Text) -> list[LintFinding] | None:
 
 def lint_config_map(config_map: Object, scope: Scope) -> list[Finding] | None:
     """Returns the mistakes in the configuration files of a ConfigMap; None if it has none."""
-    files = [(key, text, match) for key, text in _texts(config_map) if (match := _format_of(text))]
-    mistakes = []
-    for key, text, config_format in files:
-        at = FieldPath(config_map, ("data", key))
-        documents, errors = tree.parse(text)
-        for error in errors:
-            is_escape = error.fatal and "\\$" in "".join(
-                text.split("\n")[error.line - 1 : error.line]
-            )
-            remedy = "remove the backslash before $" if is_escape else "correct the YAML"
-            problem = "\\$ is not an escape sequence of YAML" if is_escape else error.message
-            message = f"{key}: {problem}"
-            line = at.at_line(max(error.line - 1, 0))
-            # An init container or a reloader may render a template before the program reads it.
-            severity = (
-                "warning"
-                if "{{" in text and error.fatal and not is_escape
-                else config_format.invalid.severity
-            )
-            mistakes.append(
-                config_format.invalid.failed("invalid-yaml", line, message, remedy, severity)
-            )
-            # left over from a shell's here-document; the rest of the file can still be checked.
-            if is_escape:
-                documents, _ = tree.parse(text.replace("\\$", "$"))
+    mistakes: list[Finding] = []
+    has_file = False
+    for key, text in _texts(config_map):
+        config_format = _format_of(text)
+        if config_format:
+            has_file = True
+            mistakes += _lint_key(FieldPath(config_map, ("data", key)), text, config_format, scope)
+    return mistakes if has_file else None
 
-        for mistake, node in _mistakes(config_format, documents, scope):
-            field = f"{node.field}: " if node.field and not source_of(mistake).path else ""
-            mistakes.append(moved(mistake, at.at_line(node.key_place[0] - 1), field))
-    return mistakes if files else None
+
+def _lint_key(
+    at: FieldPath, text: str, config_format: ConfigFormat, scope: Scope
+) -> Iterator[Finding]:
+    """Yields the mistakes in one key of a ConfigMap, each with its line in the text."""
+    documents, errors = tree.parse(text)
+    for error in errors:
+        line = "".join(text.split("\n")[error.line - 1 : error.line])
+        problem = error.message
+        remedy = "correct the YAML"
+        severity = config_format.invalid.severity
+
+        if error.fatal and "\\$" in line:
+            # It is left over from a shell's here-document. The rest of the file can still be checked.
+            problem = "\\$ is not an escape sequence of YAML"
+            remedy = "remove the backslash before $"
+            documents, _ = tree.parse(text.replace("\\$", "$"))
+        elif error.fatal and "{{" in text:
+            # An init container or a reloader may render a template before the program reads it.
+            severity = "warning"
+
+        place = at.at_line(max(error.line - 1, 0))
+        message = f"{at.path[-1]}: {problem}"
+        yield config_format.invalid.failed("invalid-yaml", place, message, remedy, severity)
+
+    for mistake, node in _mistakes(config_format, documents, scope):
+        prefix = f"{node.field}: " if node.field and not source_of(mistake).path else ""
+        yield moved(mistake, at.at_line(node.key_place[0] - 1), prefix)
 
 
 def embedded_documents(scope: Scope, recognizes: Callable[[str], bool]) -> Iterator[Any]:

@@ -1,4 +1,9 @@
-"""Applies ``constraints.yaml`` to an object whose fields have the right types. That file explains its notation."""
+"""Applies ``constraints.yaml`` to an object whose fields have the right types. That file explains its notation.
+
+When a class of the Kubernetes client is first met, its entries are compiled into a *check*: a function that takes the
+node of a mapping, and returns its violations. The *trigger* of a check is the path without which it cannot fail. Most
+fields are not set, so most checks are skipped. A check with an empty trigger always runs.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +39,8 @@ WARNED = Rule(
     "correct the field",
 )
 
-PATCH = re.compile(r"(?:^|/)patches/|(?:^|[/_.-])patch(?:es)?(?:/|[_.-](?!.*/))[^/]*$")
-"""The path of a file that is merged into another object, and may therefore be incomplete."""
 _UNSET: tuple[Any, ...] = (None, "", [])
+_MAX_INT64 = 2**63 - 1
 _NESTED = (dict, list)
 _COUNTS = {"exactly one of": (1, 1), "at most one of": (0, 1), "at least one of": (1, 99)}
 _COMPARISONS = {"at most": (-1, 0), "less than": (-1,), "equal to": (0,)}
@@ -59,12 +63,10 @@ def findings(path: str, root: Node, shape: Shape, refused: Rule) -> Iterator[Lin
     """Reports the first violation of each field."""
     for section, violations in _violations(root, shape).items():
         rule = refused if section == "refused" else WARNED
-        for field, violation in {
-            violation.node.field: violation for violation in reversed(violations)
-        }.items():
-            finding = rule.finding(
-                path, *violation.node.key_place, field, violation.message + violation.condition
-            )
+        first_by_field = {violation.node.field: violation for violation in reversed(violations)}
+        for field, violation in first_by_field.items():
+            message = violation.message + violation.condition
+            finding = rule.finding(path, *violation.node.key_place, field, message)
             yield replace(finding, remedy=violation.remedy, code=violation.code)
 
 
@@ -97,30 +99,27 @@ def _table() -> dict[str, Any]:
 
 @cache
 def _checks_of(class_name: str) -> list[tuple[str, Check]]:
-    blocks = {
-        s: [b for names, b in _table()[s].items() if class_name in names.split()]
-        for s in ("refused", "warned")
-    }
-    return [(section, _block(*of_section)) for section, of_section in blocks.items() if of_section]
+    """Compiles the constraints of one of the client's classes, for each section of the table that has any."""
+    checks = []
+    for section in ("refused", "warned"):
+        entries = _table()[section].items()
+        blocks = [block for classes, block in entries if class_name in classes.split()]
+        if blocks:
+            checks.append((section, _compile_blocks(*blocks)))
+    return checks
 
 
-def _block(*blocks: dict[str, Any]) -> Check:
+def _compile_blocks(*blocks: dict[str, Any]) -> Check:
     """Compiles the constraints of a mapping. Most concern one field, and are skipped if it is not there."""
     by_field: dict[str, list[Check]] = {}
     always: list[Check] = []
-    for key, value in (entry for block in blocks for entry in block.items()):
-        if isinstance(value, dict) and key.startswith(("if ", "unless ")):
-            path = key.split()[1]
-            rules = [(path if key.startswith("if ") else "", _conditional(key, _block(value)))]
-        elif isinstance(value, dict):
-            rules = [(path, partial(_nested, path, _block(value))) for path in key.split()]
-        else:
-            rules = [rule for clause in value.split(", ") for rule in _clause(key.split(), clause)]
-
-        for path, check in rules:
-            (by_field.setdefault(path.partition(".")[0], []) if path.strip(".") else always).append(
-                check
-            )
+    for block in blocks:
+        for key, value in block.items():
+            for trigger, check in _compile_entry(key, value):
+                if trigger.strip("."):
+                    by_field.setdefault(trigger.partition(".")[0], []).append(check)
+                else:
+                    always.append(check)
 
     def check_all(node: Node) -> list[Violation]:
         violated: list[Violation] = []
@@ -135,25 +134,39 @@ def _block(*blocks: dict[str, Any]) -> Check:
     return check_all
 
 
-def _clause(paths: list[str], clause: str) -> list[tuple[str, Check]]:
-    """Returns the checks of a clause, each with the path without which it cannot fail."""
-    if clause in {"required", "present", "absent", "not empty"}:
-        return [
-            ("" if clause in {"required", "present"} else path, partial(_presence, path, clause))
-            for path in paths
-        ]
+def _compile_entry(key: str, value: dict[str, Any] | str) -> list[tuple[str, Check]]:
+    """Returns the checks of one key of the table, each with its trigger."""
+    if isinstance(value, str):
+        checks = []
+        for clause in value.split(", "):
+            checks += _compile_clause(key.split(), clause)
+        return checks
 
-    verb, arguments = (
-        (match[1], (match[2] or "").split()) if (match := _RELATION.fullmatch(clause)) else ("", [])
-    )
-    if verb == "unique":
-        return [(paths[-1], partial(_unique, paths, arguments))]
-    if verb in {"", "keys"}:
+    if key.startswith("if "):
+        return [(key.split()[1], _conditional(key, _compile_blocks(value)))]
+    if key.startswith("unless "):
+        return [("", _conditional(key, _compile_blocks(value)))]
+    return [(path, partial(_check_nested, path, _compile_blocks(value))) for path in key.split()]
+
+
+def _compile_clause(paths: list[str], clause: str) -> list[tuple[str, Check]]:
+    """Returns the checks of a clause such as ``required`` or ``at most limits``, each with its trigger."""
+    if clause in {"required", "present"}:
+        return [("", partial(_check_presence, path, clause)) for path in paths]
+    if clause in {"absent", "not empty"}:
+        return [(path, partial(_check_presence, path, clause)) for path in paths]
+
+    match = _RELATION.fullmatch(clause)
+    if match is None or match[1] == "keys":
         test, expected = _predicate(clause.removeprefix("keys "))
-        return [(path, partial(_values, path, test, expected, bool(verb))) for path in paths]
+        of_keys = match is not None
+        return [(path, partial(_check_values, path, test, expected, of_keys)) for path in paths]
 
-    relation = _count if verb in _COUNTS else _compare if verb in _COMPARISONS else _RELATIONS[verb]
-    return [(path, partial(relation, path, verb, arguments)) for path in paths]
+    verb = match[1]
+    arguments = (match[2] or "").split()
+    if verb == "unique":
+        return [(paths[-1], partial(_check_unique, paths, arguments))]
+    return [(path, partial(_RELATIONS[verb], path, verb, arguments)) for path in paths]
 
 
 def _nodes(node: Node, path: str) -> list[Node]:
@@ -184,8 +197,16 @@ def _steps(path: str) -> list[str]:
     return [] if path == "." else path.split(".")
 
 
-def _mappings(node: Node) -> list[Node]:
-    return [node] if type(node.value) is dict else _items(node)
+def _mappings_at(node: Node, path: str) -> list[Node]:
+    """Returns the mappings at a path. A list stands for its items."""
+    mappings = []
+    for child in _nodes(node, path):
+        mappings += [child] if type(child.value) is dict else _items(child)
+    return mappings
+
+
+def _items_at(node: Node, path: str) -> list[Node]:
+    return [item for child in _nodes(node, path) for item in _items(child)]
 
 
 def _items(node: Node) -> list[Node]:
@@ -196,8 +217,12 @@ def _items(node: Node) -> list[Node]:
     return [item for item in items if item.value is not None]
 
 
-def _is_replaced(node: Node) -> bool:
-    return any(PLACEHOLDER.search(f"{below.name} {below.raw}") for below in node.walk())
+def _has_placeholder(*nodes: Node) -> bool:
+    """Whether a key or a value in the nodes is replaced before the object is applied."""
+    for node in nodes:
+        if any(PLACEHOLDER.search(f"{below.name} {below.raw}") for below in node.walk()):
+            return True
+    return False
 
 
 def _shown(node: Node) -> str:
@@ -207,84 +232,119 @@ def _shown(node: Node) -> str:
     return repr(short(text))
 
 
-def _nested(path: str, check: Check, node: Node) -> list[Violation]:
-    return [
-        violation
-        for child in _nodes(node, path)
-        for item in _mappings(child)
-        for violation in check(item)
-    ]
+def _check_nested(path: str, check: Check, node: Node) -> list[Violation]:
+    violated: list[Violation] = []
+    for mapping in _mappings_at(node, path):
+        violated += check(mapping)
+    return violated
 
 
 def _conditional(condition: str, check: Check) -> Check:
+    """Limits a check by a condition such as ``if type is ClusterIP`` or ``unless hostNetwork is set``."""
     keyword, path, _, clause = condition.split(maxsplit=3)
-    first = path.partition(".")[0]
+    first_key = path.partition(".")[0]
     test, expected = _predicate(clause)
+    when = f" {keyword} {path} is {expected}"
+
+    def holds(nodes: list[Node]) -> bool:
+        if clause == "set":
+            return bool(nodes)
+        return any(test(item.value) for child in nodes for item in _items(child))
 
     def check_if(node: Node) -> list[Violation]:
-        nodes = (
-            [child for child in _nodes(node, path) if child.value not in _UNSET]
-            if first in node.value
-            else []
-        )
-        holds = bool(nodes) and (
-            clause == "set" or any(test(item.value) for n in nodes for item in _items(n))
-        )
-        violated = list(check(node)) if holds == (keyword == "if") else []
-        if not violated or (clause != "set" and any(map(_is_replaced, nodes))):
+        nodes = _set_nodes(node, path) if first_key in node.value else []
+        if holds(nodes) != (keyword == "if"):
             return []
 
-        when = f" {keyword} {path} is {expected}"
-        return [
-            replace(v, condition=f"{when} and{v.condition}" if v.condition else when)
-            for v in violated
-        ]
+        violated = list(check(node))
+        if violated and clause != "set" and _has_placeholder(*nodes):
+            return []  # the condition depends on a value that is not known yet
+        return [_with_condition(violation, when) for violation in violated]
 
     return check_if
 
 
+def _set_nodes(node: Node, path: str) -> list[Node]:
+    """Returns the values at a path, without empty strings and lists."""
+    return [child for child in _nodes(node, path) if child.value not in _UNSET]
+
+
+def _with_condition(violation: Violation, condition: str) -> Violation:
+    if violation.condition:
+        condition = f"{condition} and{violation.condition}"
+    return replace(violation, condition=condition)
+
+
 @cache
 def _predicate(clause: str) -> tuple[Callable[[Any], bool], str]:
-    """Returns the test of a scalar, and what it expects in words."""
-    tests, texts = zip(*map(_alternative, clause.split(" or ")), strict=True)
-    either = tests[0] if len(tests) == 1 else lambda value: any(test(value) for test in tests)
-    return lru_cache(maxsize=256, typed=True)(either), " or ".join(texts)
+    """Returns the test of a scalar for a clause such as ``dns-name or wildcard``, and what it expects in words."""
+    alternatives = [_alternative(text) for text in clause.split(" or ")]
+    tests = [test for test, _ in alternatives]
+    expected = " or ".join(words for _, words in alternatives)
+
+    # The same values occur in many objects. With `typed`, 1 and true stay apart.
+    @lru_cache(maxsize=256, typed=True)
+    def passes_any(value: Any) -> bool:
+        return any(test(value) for test in tests)
+
+    return passes_any, expected
 
 
 def _alternative(text: str) -> tuple[Callable[[Any], object], str]:
+    """Returns the test and the description of a range, a format, or a list of words."""
     match = re.fullmatch(r"(-?\d+)\.\.(\d*)", text)
     if match:
-        low = int(match[1])
-        high = int(match[2] or 2**63 - 1)
-        expected = (
-            f"{low} or more"
-            if not match[2]
-            else str(low)
-            if low == high
-            else f"a number from {low} to {high}"
-        )
-        return lambda value: type(value) is int and low <= value <= high, expected
-
+        return _range_test(int(match[1]), int(match[2]) if match[2] else None)
     if text in _table()["formats"]:
-        pattern, expected = _table()["formats"][text]
-        compiled = cache(partial(re.compile, pattern, re.DOTALL | re.ASCII))  # most are never used
-        parse = _PARSERS.get(text, bool)
-        return (
-            lambda value: (
-                compiled().fullmatch(str(value)) and (parse is bool or _parses(parse, value))
-            ),
-            expected,
-        )
+        return _format_test(text)
+    return _word_test(text)
 
+
+def _range_test(low: int, high: int | None) -> tuple[Callable[[Any], object], str]:
+    if high is None:
+        expected = f"{low} or more"
+    elif high == low:
+        expected = str(low)
+    else:
+        expected = f"a number from {low} to {high}"
+
+    limit = _MAX_INT64 if high is None else high
+
+    def is_in_range(value: Any) -> bool:
+        return type(value) is int and low <= value <= limit
+
+    return is_in_range, expected
+
+
+def _format_test(name: str) -> tuple[Callable[[Any], object], str]:
+    pattern, expected = _table()["formats"][name]
+    compiled = cache(partial(re.compile, pattern, re.DOTALL | re.ASCII))  # most are never used
+    parse = _PARSERS.get(name)
+
+    def has_format(value: Any) -> bool:
+        if not compiled().fullmatch(str(value)):
+            return False
+        return parse is None or _parses(parse, value)
+
+    return has_format, expected
+
+
+def _word_test(text: str) -> tuple[Callable[[Any], object], str]:
+    """``text`` lists the allowed words, or after ``not`` the forbidden ones."""
     is_negated = text.startswith("not ")
-    arguments = text.removeprefix("not ").split()
-    expected = (
-        f"{'anything but ' * is_negated}{'one of ' * (len(arguments) > 1)}{', '.join(arguments)}"
-    )
-    return (
-        lambda v: ((str(v).lower() if type(v) is bool else str(v)) in arguments) != is_negated,
-        expected,
-    )
+    words = text.removeprefix("not ").split()
+
+    expected = ", ".join(words)
+    if len(words) > 1:
+        expected = f"one of {expected}"
+    if is_negated:
+        expected = f"anything but {expected}"
+
+    def is_allowed(value: Any) -> bool:
+        word = str(value).lower() if type(value) is bool else str(value)
+        return (word in words) != is_negated
+
+    return is_allowed, expected
 
 
 def _parses(parse: Callable[[str], object], value: str) -> bool:
@@ -309,7 +369,7 @@ _PARSERS: dict[str, Callable[[str], object]] = {"ip": _network, "cidr": _network
 _PARSERS |= {"schedule": cron.parse, "time-zone": _is_time_zone}
 
 
-def _values(
+def _check_values(
     path: str,
     test: Callable[[Any], bool],
     expected: str,
@@ -331,66 +391,79 @@ def _values(
     return violated
 
 
-def _presence(path: str, clause: str, node: Node) -> list[Violation]:
-    if clause == "required" and (direct := node.value.get(path)) and direct.value:
+def _check_presence(path: str, clause: str, node: Node) -> list[Violation]:
+    """Checks one of the clauses ``required``, ``present``, ``not empty`` and ``absent``."""
+    direct = node.value.get(path)
+    if clause == "required" and direct and direct.value:
         return []  # most values
 
     nodes = _nodes(node, path)
-    present = [child for child in nodes if child.value not in _UNSET]
+    with_value = [child for child in nodes if child.value not in _UNSET]
     if clause == "absent":
         return [
             Violation(child, "forbidden-field", "it must not be set", "remove it")
-            for child in present
+            for child in with_value
         ]
-    if present or clause == ("present" if nodes else "not empty"):
+
+    if with_value:
         return []
+    if clause == "present" and nodes:
+        return []  # it may be empty
+    if clause == "not empty" and not nodes:
+        return []  # it may be missing
 
-    return [
-        Violation(
-            [*nodes, node][0],
-            "missing-field",
-            f"{path} is missing or empty",
-            f"give {path} a value",
-        )
-    ]
+    at = nodes[0] if nodes else node
+    return [Violation(at, "missing-field", f"{path} is missing or empty", f"give {path} a value")]
 
 
-def _count(path: str, verb: str, names: list[str], node: Node) -> Iterator[Violation]:
-    """Without names, counts the fields other than ``name``."""
+def _check_count(path: str, verb: str, names: list[str], node: Node) -> Iterator[Violation]:
+    """Checks how many of the fields ``names`` are set. Without names, counts the fields other than ``name``."""
     low, high = _COUNTS[verb]
-    for parent in (item for child in _nodes(node, path) for item in _mappings(child)):
-        present = (name for name, child in parent.entries.items() if child.value not in _UNSET)
-        set_fields = [name for name in present if (name in names if names else name != "name")]
+    for parent in _mappings_at(node, path):
+        set_fields = []
+        for name, child in parent.entries.items():
+            is_counted = name in names if names else name != "name"
+            if is_counted and child.value not in _UNSET:
+                set_fields.append(name)
+
         if not low <= len(set_fields) <= high:
             message = f"it has {' and '.join(set_fields)}" if set_fields else "a field is missing"
-            yield Violation(
-                parent, "one-of", message, f"set {verb} {', '.join(names or set_fields)}"
-            )
+            remedy = f"set {verb} {', '.join(names or set_fields)}"
+            yield Violation(parent, "one-of", message, remedy)
 
 
-def _unique(paths: list[str], keys: list[str], node: Node) -> Iterator[Violation]:
-    """Items are compared by ``keys``, which may have a default: ``protocol=TCP``."""
-    items = [item for path in paths for child in _nodes(node, path) for item in _items(child)]
-    identities = set()
-    fields = [key.partition("=") for key in keys]
-    for item in items if len(items) > 1 else ():
-        values = [
-            (below.value if (below := item.get(name)) else "") or default
-            for name, _, default in fields
-        ]
-        identity = tuple(values or [item.value])
-        if identity[0] and identity in identities:
-            compared = " and ".join(name for name, _, _ in fields) or "value"
-            yield Violation(
-                item,
-                "duplicate",
-                f"another entry has the same {compared}",
-                "change or remove one of them",
-            )
-        identities.add(identity)
+def _check_unique(paths: list[str], keys: list[str], node: Node) -> Iterator[Violation]:
+    """Reports each item that repeats an earlier one. Items are compared by ``keys``, or else by their value."""
+    items = []
+    for path in paths:
+        items += _items_at(node, path)
+    if len(items) < 2:
+        return
+
+    seen = set()
+    for item in items:
+        identity = _identity(item, keys)
+        if identity[0] and identity in seen:
+            compared = " and ".join(key.partition("=")[0] for key in keys) or "value"
+            message = f"another entry has the same {compared}"
+            yield Violation(item, "duplicate", message, "change or remove one of them")
+        seen.add(identity)
 
 
-def _compare(path: str, verb: str, paths: list[str], node: Node) -> Iterator[Violation]:
+def _identity(item: Node, keys: list[str]) -> tuple[Any, ...]:
+    """Returns the values of an item's keys. A key may have a default, as in ``protocol=TCP``."""
+    if not keys:
+        return (item.value,)
+
+    values = []
+    for key in keys:
+        name, _, default = key.partition("=")
+        field = item.get(name)
+        values.append(field.value if field and field.value else default)
+    return tuple(values)
+
+
+def _check_comparison(path: str, verb: str, paths: list[str], node: Node) -> Iterator[Violation]:
     """Compares numbers or quantities, and two mappings key by key. ``path`` may lead through lists."""
     for left, right in product(_nodes(node, path), _nodes(node, paths[0])):
         pairs = [
@@ -418,22 +491,30 @@ def _order(left: str, right: str) -> int | None:
     return (difference > 0) - (difference < 0)
 
 
-def _reference(path: str, verb: str, paths: list[str], node: Node) -> Iterator[Violation]:
-    names = [item for child in _nodes(node, path) for item in _items(child)]
-    targets = [target for other in paths for target in _nodes(node, other)] if names else []
+def _check_reference(path: str, verb: str, paths: list[str], node: Node) -> Iterator[Violation]:
+    """Checks that the names at ``path`` are ``in``, or ``not in``, those at the other ``paths``."""
+    names = _items_at(node, path)
+    if not names:
+        return
+
+    targets = [target for other in paths for target in _nodes(node, other)]
     target_names = {target.raw for target in targets}
+    must_exist = verb == "in"
     for name in names:
-        if (name.raw in target_names) != (verb == "in") and not any(
-            map(_is_replaced, [name, *targets])
-        ):
-            message = (
-                f"{_shown(name)} is {'not' if verb == 'in' else 'also'} in {' or '.join(paths)}"
-            )
-            remedy = "use the same name in both" if verb == "in" else "change one of them"
-            yield Violation(name, "invalid-reference", message, remedy)
+        exists = name.raw in target_names
+        if exists == must_exist or _has_placeholder(name, *targets):
+            continue
+
+        if must_exist:
+            message = f"{_shown(name)} is not in {' or '.join(paths)}"
+            remedy = "use the same name in both"
+        else:
+            message = f"{_shown(name)} is also in {' or '.join(paths)}"
+            remedy = "change one of them"
+        yield Violation(name, "invalid-reference", message, remedy)
 
 
-def _selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+def _check_selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
     for selector in _nodes(node, path):
         labels = _nodes(node, paths[0])
         required = selector.plain()
@@ -442,9 +523,7 @@ def _selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violat
             yield Violation(
                 selector, "missing-field", "it is empty", f"select the labels of {paths[0]}"
             )
-        elif not selectors.selects(required, actual) and not any(
-            map(_is_replaced, [selector, *labels])
-        ):
+        elif not selectors.selects(required, actual) and not _has_placeholder(selector, *labels):
             yield Violation(
                 selector,
                 "selector-mismatch",
@@ -453,8 +532,8 @@ def _selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violat
             )
 
 
-def _within(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
-    for item in (item for child in _nodes(node, path) for item in _items(child)):
+def _check_within(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+    for item in _items_at(node, path):
         with suppress(ValueError):  # the format has a constraint of its own
             inner, outer = _network(item.value), _network(node.text(paths[0]) or "")
             if inner.version != outer.version or inner == outer or not inner.subnet_of(outer):
@@ -464,7 +543,7 @@ def _within(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violati
                 )
 
 
-def _reserved(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+def _check_reserved(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
     for name, request in node.value[path].entries.items():
         if name.startswith("hugepages-") or ("/" in name and "kubernetes.io/" not in name):
             limit = node.get(paths[0], name)
@@ -477,10 +556,13 @@ def _reserved(path: str, _: str, paths: list[str], node: Node) -> Iterator[Viola
                 )
 
 
-_RELATIONS = {
-    "in": _reference,
-    "not in": _reference,
-    "selects": _selects,
-    "within": _within,
-    "reserved in": _reserved,
+_RELATIONS: dict[str, Callable[[str, str, list[str], Node], Iterable[Violation]]] = {
+    **dict.fromkeys(_COUNTS, _check_count),
+    **dict.fromkeys(_COMPARISONS, _check_comparison),
+    "in": _check_reference,
+    "not in": _check_reference,
+    "selects": _check_selects,
+    "within": _check_within,
+    "reserved in": _check_reserved,
 }
+"""The check of each verb. It gets the path, the verb, the words after the verb, and the mapping."""

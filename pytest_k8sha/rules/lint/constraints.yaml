@@ -1,4 +1,4 @@
-# What the API server demands of values, by the classes of the Python client. The source is pkg/apis/*/validation of
+# What the API server requires of values, by the classes of the Python client. The source is pkg/apis/*/validation of
 # kubernetes/kubernetes, and tests/integration/rules/test_validation.py compares the table with a real server.
 # What a feature gate, a newer release or an option of the server may allow is left out.
 #

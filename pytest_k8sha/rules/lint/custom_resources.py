@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, kw_only=True)
 class PassiveResources:
     """Custom resources whose controllers create no pods or Services. Any other custom resource may create some that no
-    manifest shows, so the linter does not report a selector that matches nothing in its namespace."""
+    manifest shows, so the linter does not report a selector that matches nothing in its namespace::
+
+        PassiveResources(api_groups=("certificates.example.com",), kinds=("Dashboard",))
+    """
 
     api_groups: tuple[str, ...] = ()
     """Each matches every API group that ends with it."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.config_files import ConfigFormat
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Rule
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.text_files import TextFormat
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -40,6 +42,18 @@ class Declaration:
     kinds: tuple[tuple[str, str], ...]
     images: tuple[str, ...]
     files: ConfigFormat | TextFormat | str
+    is_for_set: bool = False
+    """Whether `set_rule` declared it."""
+
+
+@dataclass(frozen=True)
+class WholeSet:
+    """The input of a `set_rule`: the manifests that are deployed together."""
+
+    applied: ManifestSet
+    scope: Scope
+    substituted: Collection[str] = ()
+    """The paths of the renderings in which Flux substitutes variables."""
 
 
 def lint_rule(
@@ -78,22 +92,36 @@ def lint_rule(
     return decorate
 
 
+def set_rule(*rules: Rule, reads: str) -> Callable[[F], F]:
+    """Declares a built-in function that compares several objects, and so is called once with the `WholeSet`. ``reads``
+    describes its input for the rule reference."""
+
+    def decorate(function: F) -> F:
+        vars(function)["lint_rule"] = Declaration(function, rules, (), (), reads, is_for_set=True)
+        return function
+
+    return decorate
+
+
 def declared_in(*sources: Source) -> list[Declaration]:
     """Returns the declarations of functions, and of all functions that modules define, in that order."""
-    functions: list[object] = []
+    declarations = []
     for source in sources:
-        module = sys.modules[source] if isinstance(source, str) else source
-        if isinstance(module, ModuleType):
-            members = (value for value in vars(module).values() if isinstance(value, FunctionType))
-            functions += [member for member in members if member.__module__ == module.__name__]
-        else:
-            functions.append(source)
+        for function in _functions_of(source):
+            declaration = getattr(function, "lint_rule", None)
+            if declaration:
+                declarations.append(declaration)
+    return declarations
 
-    return [
-        declaration
-        for function in functions
-        if (declaration := getattr(function, "lint_rule", None))
-    ]
+
+def _functions_of(source: Source) -> list[object]:
+    """Returns the functions that a module defines, without those that it imports. A function stands for itself."""
+    module = sys.modules[source] if isinstance(source, str) else source
+    if not isinstance(module, ModuleType):
+        return [source]
+
+    functions = [value for value in vars(module).values() if isinstance(value, FunctionType)]
+    return [function for function in functions if function.__module__ == module.__name__]
 
 
 def formats_in(*sources: Source) -> list[Any]:
@@ -118,9 +146,14 @@ def by_kind(*sources: Source) -> ObjectRules:
 
 def combined(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:
     """Returns one function for each kind, which calls all functions that the tables have for it."""
+    functions: dict[tuple[str, str], list[ObjectRule]] = {}
+    for table in tables:
+        for kind, rules in table.items():
+            functions.setdefault(kind, []).extend(rules)
 
-    def rule_for(kind: tuple[str, str]) -> ObjectRule:
-        rules = [rule for table in tables for rule in table.get(kind, ())]
-        return lambda obj, scope: (finding for rule in rules for finding in rule(obj, scope))
+    return {kind: partial(_call_all, rules) for kind, rules in functions.items()}
 
-    return {kind: rule_for(kind) for table in tables for kind in table}
+
+def _call_all(rules: Sequence[ObjectRule], obj: Object, scope: Scope) -> Iterator[Finding]:
+    for rule in rules:
+        yield from rule(obj, scope)

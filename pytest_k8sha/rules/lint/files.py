@@ -24,6 +24,8 @@ _VARIABLE_NAME = re.compile(
 )
 """An object with such a name or label may be the one that another refers to."""
 _NAMESPACE = re.compile(r"^  namespace: *[\"']?([\w-]+)", re.MULTILINE)
+_PATCH_PATH = re.compile(r"(?:^|/)patches/|(?:^|[/_.-])patch(?:es)?(?:/|[_.-](?!.*/))[^/]*$")
+"""The path of a file that is merged into another object, and may therefore be incomplete."""
 _TEST_DATA = frozenset({"testdata", "fixtures", "e2e"})
 """Folders whose manifests are often wrong on purpose."""
 
@@ -44,6 +46,11 @@ class Text:
     namespace: str = ""
     rendering: roots.Rendering | None = None
 
+    @property
+    def may_be_patch(self) -> bool:
+        """Whether its path suggests a patch of a kustomization that is not in the input."""
+        return not self.group and bool(_PATCH_PATH.search(self.path))
+
 
 @dataclass
 class Texts:
@@ -59,50 +66,69 @@ class Texts:
 def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bool = True) -> Texts:
     """Reads the files, and the ``*.yaml``, ``*.yml`` and ``*.json`` below the folders; ``-`` stands for ``stdin``.
     Renders the charts and kustomizations among them. Without ``test_data``, skips such folders below a path."""
-    result = Texts()
+    # The files may have changed since an earlier call.
     unrendered.real_path.cache_clear()
     unrendered.parsed.cache_clear()
-    files: dict[Path, Path] = {}  # each file with the argument that led to it
+
+    result = Texts()
+    files = _expand(result, paths, stdin, test_data=test_data)
+    explicit = {file for file, argument in files.items() if file == argument}
+
+    sources = unrendered.find(files, explicit)
+    plain = [file for file in files if file not in sources.files and file not in explicit]
+    arguments = list(dict.fromkeys(files.values()))
+    already_read: set[str] = set()
+    for group in roots.groups(sources.roots, plain, arguments):
+        already_read.update(str(path) for path in group.inputs)
+        for rendering in group.renderings:
+            _add_rendering(result, group, rendering)
+
+    for file, argument in files.items():
+        if file in sources.files:
+            continue
+
+        real_path = os.path.realpath(file)
+        if real_path not in already_read:
+            already_read.add(real_path)
+            _add_file(result, file, argument)
+
+    result.problems = list(dict.fromkeys(result.problems))
+    result.skipped += sources.skipped
+    return result
+
+
+def _expand(
+    result: Texts, paths: Iterable[Path], stdin: bytes | IO[bytes], *, test_data: bool
+) -> dict[Path, Path]:
+    """Returns each file with the argument that led to it. Standard input is added to ``result`` at once."""
+    files: dict[Path, Path] = {}
     for path in dict.fromkeys(paths):
         if str(path) == "-":
             _read_stdin(result, io.BytesIO(stdin) if isinstance(stdin, bytes) else stdin)
         elif os.path.isdir(path):  # noqa: PTH112 - never raises
-            files |= {
-                file: path for file in _list(result, path, test_data=test_data) if file not in files
-            }
+            for file in _list(result, path, test_data=test_data):
+                files.setdefault(file, path)
         elif os.path.lexists(path):
             files[path] = path
         else:
             result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
+    return files
 
-    sources = unrendered.find(files, {file for file, path in files.items() if file == path})
-    plain = [file for file, path in files.items() if file not in sources.files and file != path]
-    groups = roots.groups(sources.roots, plain, [*dict.fromkeys(files.values())])
-    real_paths = {str(path) for group in groups for path in group.inputs}
-    for group in groups:
-        for rendering in group.renderings:
-            _add_rendering(result, group, rendering)
 
-    for file, path in files.items():
-        if file in sources.files or (real := os.path.realpath(file)) in real_paths:
-            continue
+def _add_file(result: Texts, file: Path, argument: Path) -> None:
+    hidden = any(part.startswith(".") for part in file.relative_to(argument).parts)
+    try:
+        text = source.read(file)
+    except FileProblems as error:
+        result.problems += error.problems
+        return
 
-        real_paths.add(real)
-        hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
-        try:
-            text = source.read(file)
-            # Decoding drops the mark, so the text of such a file has another size than the file.
-            is_configuration = text_files.is_known_name(file.name) and file.is_file()
-            marked = is_configuration and file.stat().st_size != len(text.encode())
-            result.texts.append(
-                Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked)
-            )
-        except FileProblems as error:
-            result.problems += error.problems
-
-    result.problems = [*dict.fromkeys(result.problems)]
-    result.skipped += sources.skipped
-    return result
+    # Decoding drops a byte order mark, so the text of such a file has another size than the file.
+    is_configuration = text_files.is_known_name(file.name) and file.is_file()
+    marked = is_configuration and file.stat().st_size != len(text.encode())
+    result.texts.append(
+        Text(str(file), text, explicit=file == argument, hidden=hidden, byte_order_mark=marked)
+    )
 
 
 def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
@@ -145,31 +171,43 @@ def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering
 
 
 def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
+    """Returns the files to lint below a folder, and adds what it leaves out to ``result``."""
     listing = source.listing(folder, also=text_files.is_known_name)
     result.problems += listing.problems
     for path, reason in listing.skipped.items():
+        is_folder = os.path.isdir(path)  # noqa: PTH112 - never raises
         result.skipped.append(
-            Skipped("folder" if os.path.isdir(path) else "file", str(path), reason, str(path))  # noqa: PTH112
+            Skipped("folder" if is_folder else "file", str(path), reason, str(path))
         )
 
     if not listing.files and not listing.problems:
-        result.problems.append(
-            FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file")
-        )
+        message = "contains no *.yaml, *.yml or *.json file"
+        result.problems.append(FileProblem(str(folder), 0, "", message))
+    if test_data:
+        return listing.files
 
-    parents = {
-        parent
-        for file in listing.files
-        for parent in file.relative_to(folder).parents
-        if not test_data
-    }
-    left_out = sorted(
-        folder / p for p in parents if p.name in _TEST_DATA and _TEST_DATA.isdisjoint(p.parts[:-1])
-    )
-    result.skipped += [
-        Skipped("folder", str(p), "test data; name it to lint it", str(p)) for p in left_out
-    ]
-    return [file for file in listing.files if not any(map(file.is_relative_to, left_out))]
+    files = []
+    left_out = set()
+    for file in listing.files:
+        test_folder = _test_data_folder(file.relative_to(folder))
+        if test_folder:
+            left_out.add(folder / test_folder)
+        else:
+            files.append(file)
+
+    for path in sorted(left_out):
+        result.skipped.append(
+            Skipped("folder", str(path), "test data; name it to lint it", str(path))
+        )
+    return files
+
+
+def _test_data_folder(file: Path) -> Path | None:
+    """Returns the outermost folder with test data that a relative path leads through."""
+    for parent in reversed(file.parents):
+        if parent.name in _TEST_DATA:
+            return parent
+    return None
 
 
 def _read_stdin(result: Texts, stream: IO[bytes]) -> None:

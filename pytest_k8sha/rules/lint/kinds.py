@@ -41,21 +41,24 @@ _SHAPES: dict[str, Shape] = {}
 
 def shape_of(class_name: str) -> Shape:
     """Returns the shape of one of the client's classes."""
-    if class_name not in _SHAPES:
-        fields = object_types.fields(class_name)
-        required = frozenset(name for name, field in fields.items() if field.required)
-        # A class may contain itself.
-        shape = _SHAPES[class_name] = Shape("object", {}, required, name=class_name)
-        for name, field in fields.items():
-            item = (
-                shape_of(field.type)
-                if field.type[0].isupper()
-                else Shape(SCALARS.get(field.type, "any"))
-            )
-            shape.fields[name] = (
-                Shape("map" if field.many == "dict" else "list", items=item) if field.many else item
-            )
-    return _SHAPES[class_name]
+    if class_name in _SHAPES:
+        return _SHAPES[class_name]
+
+    fields = object_types.fields(class_name)
+    required = frozenset(name for name, field in fields.items() if field.required)
+    # It is stored before it has its fields, because a class may contain itself.
+    shape = _SHAPES[class_name] = Shape("object", {}, required, name=class_name)
+
+    for name, field in fields.items():
+        is_class = field.type[0].isupper()
+        item = shape_of(field.type) if is_class else Shape(SCALARS.get(field.type, "any"))
+        if field.many == "dict":
+            shape.fields[name] = Shape("map", items=item)
+        elif field.many:
+            shape.fields[name] = Shape("list", items=item)
+        else:
+            shape.fields[name] = item
+    return shape
 
 
 def rated(finding: LintFinding, shape: Shape) -> LintFinding:

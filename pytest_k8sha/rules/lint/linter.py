@@ -1,23 +1,31 @@
-"""Lints manifests and returns the findings. Nothing is sent to a cluster."""
+"""Lints manifests and returns the findings. Nothing is sent to a cluster.
+
+`lint` takes the texts that `files.read` returns through these steps:
+
+1. `text_files` and `config_files` lint the configuration files of other programs. `objects` reads all other texts, and
+   reports what the API server would reject.
+2. `applied_sets` divides the objects into sets that are deployed together.
+3. Each set gets the checks that also run on a cluster (`rules`), and the linter's own rules (`rule_runner`).
+4. `origins` moves the findings about rendered manifests to their templates.
+5. Comments such as ``# k8sha: allow LNT-003`` suppress findings.
+"""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from difflib import get_close_matches
-from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint import (
     certainty,
     config_files,
+    empty_selectors,
     fixes,
     objects,
     origins,
@@ -28,36 +36,30 @@ from pytest_k8sha.rules.lint import (
     text_files,
 )
 from pytest_k8sha.rules.lint.api_versions import class_of
+from pytest_k8sha.rules.lint.applied_sets import applied_sets
 from pytest_k8sha.rules.lint.chaos_linters import CHAOS_LINTERS
-from pytest_k8sha.rules.lint.constraints import PATCH
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments, split
-from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, usual_namespace
 from pytest_k8sha.rules.lint.system_rules import rules_for
 from pytest_k8sha.rules.lint.tenants import definitions
 from pytest_k8sha.rules.lint.unrendered import KIND, KUSTOMIZATIONS, text_of
+from pytest_k8sha.rules.lint.validation import REFUSED
+from pytest_k8sha.rules.lint.variables import has_likely_placeholder
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.files import Text, Texts
+    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
-    from pytest_k8sha.rules.lint.roots import Group
+    from pytest_k8sha.rules.lint.roots import Rendering
     from pytest_k8sha.rules.lint.skipped import Skipped
 
 NOTHING_EVALUATED = 5
 NO_INPUT = "no-input"
 """The cause code of LNT-001 for a path that does not exist, and for standard input that cannot be read."""
-_PLACEHOLDER = re.compile(
-    r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\."
-    # Not a key, EXCHANGE, or a CronJob's policy.
-    r"|(?<![A-Z])(?<!Policy: )(REPLACE|CHANGE|YOUR)(?![\w.-]*: ))"
-)
-_SELECTS_NOTHING = frozenset({"selects-no-pod", "selects-no-pods"})
-_SUFFIX = re.compile(r"-(svc|service|headless|pdb|budget|policy|netpol|deployment|deploy|app)$")
-_COMPARED = 200
-"""Limits the pod templates of a namespace that are compared with a selector."""
+_MANIFEST_KEY = re.compile(r"(?im)^[\s{\"-]*(apiVersion|kind)\b")
 _CONTINUITY = re.compile(r"(?m)^(?:business_services|annual_drills|improvements|incidents):")
 """The top-level keys of the continuity files, except ``services``, which many other programs use."""
 
@@ -90,28 +92,29 @@ class Result(LintResult):
 
     def fails(self, finding: LintFinding) -> bool:
         """Whether a finding fails a gate."""
-        counts = finding.broken or self.fail_on == finding.severity
-        return finding.code == NO_INPUT or (
-            counts and not finding.is_unchecked and finding.new is not False
-        )
+        if finding.code == NO_INPUT:
+            return True
+        if finding.is_unchecked or finding.new is False:
+            return False
+        return finding.broken or self.fail_on == finding.severity
 
     def merged(self) -> Result:
         """Returns the result for people, which has a finding only once if several overlays share it."""
         first: dict[object, LintFinding] = {}
-        return replace(
-            self,
-            findings=[f for f in self.findings if first.setdefault((f.position, f.new), f) is f],
-        )
+        findings = []
+        for finding in self.findings:
+            if first.setdefault((finding.position, finding.new), finding) is finding:
+                findings.append(finding)
+        return replace(self, findings=findings)
 
     @property
     def unread(self) -> set[str]:
         """The files that could not be read, and the templates, charts and kustomizations that were not rendered."""
-        unrendered = {
-            entry.name for entry in self.skipped if entry.type in {"chart", "kustomization"}
-        }
-        return unrendered | {
-            f.path for f in self.findings if f.rule is objects.UNREADABLE or f.is_unchecked
-        }
+        paths = {entry.name for entry in self.skipped if entry.type in {"chart", "kustomization"}}
+        for finding in self.findings:
+            if finding.rule is objects.UNREADABLE or finding.is_unchecked:
+                paths.add(finding.path)
+        return paths
 
     @property
     def nothing_checked(self) -> bool:
@@ -134,16 +137,20 @@ class Result(LintResult):
         """2 if an input could not be read, 1 if there are errors, 5 if no rule applied to any object, otherwise 0.
         For a gate: 2 if an input does not exist, 1 if a finding fails, 5 if it missed everything, otherwise 0."""
         if self.is_gate:
-            codes = [
-                2 if finding.code == NO_INPUT else 1
-                for finding in self.findings
-                if self.fails(finding)
-            ]
-            return max(codes, default=NOTHING_EVALUATED if self.missed_everything else 0)
-        if self.unreadable or self.count("error"):
-            return 2 if self.unreadable else 1
-
+            return self._gate_exit_code()
+        if self.unreadable:
+            return 2
+        if self.count("error"):
+            return 1
         return NOTHING_EVALUATED if self.nothing_checked else 0
+
+    def _gate_exit_code(self) -> int:
+        failing = [finding for finding in self.findings if self.fails(finding)]
+        if any(finding.code == NO_INPUT for finding in failing):
+            return 2
+        if failing:
+            return 1
+        return NOTHING_EVALUATED if self.missed_everything else 0
 
 
 @garbage_collection.paused()
@@ -151,79 +158,115 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     """Lints the manifests of all texts together. ``namespace`` applies to objects without one, and defaults to that of
     the other objects. ``strict`` turns warnings into errors."""
     result = Result(files=len(texts.texts), skipped=list(texts.skipped))
-    findings = [*map(_unreadable, texts.problems)]
-    manifest_texts = _without_text_files(texts.texts, result, findings)
-    documents = [_read(text, result) for text in manifest_texts]
-    findings += [
-        fixes.without_untested_edits(finding)
-        for document in documents
-        for finding in document.findings
-    ]
-    result.skipped += [entry for document in documents for entry in document.skipped]
-    manifests = [manifest for document in documents for manifest in document.manifests]
-    broken = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
-    broken |= {
-        text.path
-        for text, document in zip(manifest_texts, documents, strict=True)
-        if not document.complete
-    }
-    result.objects = len(manifests) + result.judged
-    by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in manifests)
-    for manifest in manifests:
-        if (manifest.group, manifest.kind) == ("", "ConfigMap"):
-            for key, reason in text_files.unchecked_in(manifest.data).items():
-                name = f"{key} in ConfigMap {manifest.name}"
-                result.skipped.append(
-                    replace(manifest.as_skipped(reason), type="file", name=name, kind="")
-                )
+    findings = [_unreadable(problem) for problem in texts.problems]
 
-    releases = {text.path: text.rendering.release for text in manifest_texts if text.rendering}
-    substituted = {
-        path
-        for path, release in releases.items()
-        if release.variables is not None and not release.values
-    }
-    inputs = rule_runner.Inputs(
-        by_kind, rules_for(text.text for text in manifest_texts), substituted
-    )
-    applied_with = {str(file): each for each in texts.renderings for file in each.package.manifests}
-    for applied in _sets(zip(manifest_texts, documents, strict=True), broken, namespace, texts):
-        for finding in _judge(applied, inputs, result):
-            is_certain = finding.severity == "warning" and certainty.is_certain(
-                finding, applied, applied_with
-            )
-            findings.append(replace(finding, has_broken_cause=True) if is_certain else finding)
+    manifest_texts = _lint_text_files(texts.texts, result, findings)
+    documents = [(text, _read(text, result)) for text in manifest_texts]
+    manifests: list[Manifest] = []
+    for _, document in documents:
+        findings += [fixes.without_untested_edits(finding) for finding in document.findings]
+        result.skipped += document.skipped
+        manifests += document.manifests
+
+    # So far, only configuration files are judged. Each counts as an object.
+    result.objects = len(manifests) + result.judged
+    result.skipped += _unchecked_config_map_keys(manifests)
+
+    inputs = _inputs(manifest_texts, manifests)
+    renderings = _renderings_by_file(texts)
+    incomplete = _incomplete_paths(documents, findings)
+    for applied in applied_sets(documents, incomplete, namespace, all_rendered=texts.complete):
+        for finding in _lint_set(applied, inputs, result):
+            if finding.severity == "warning" and certainty.is_certain(finding, applied, renderings):
+                findings.append(replace(finding, has_broken_cause=True))
+            else:
+                findings.append(finding)
 
     findings = origins.in_sources(texts.texts, findings, result.skipped)
-
     result.renderings = refusals.judge(texts.renderings)
     findings += result.renderings.refused.values()
     result.has_unchecked_manifests = _has_unchecked_manifests(texts, findings, result.skipped)
 
     if strict:
-        findings = [
-            replace(f, severity="error", strict=True) if f.severity == "warning" else f
-            for f in findings
-        ]
+        findings = [_as_strict(finding) for finding in findings]
 
+    _add_by_file(result, findings, texts)
+    return result
+
+
+def _unchecked_config_map_keys(manifests: Iterable[Manifest]) -> Iterator[Skipped]:
+    """Yields the configuration files in ConfigMaps that no rule can check."""
+    for manifest in manifests:
+        if (manifest.group, manifest.kind) != ("", "ConfigMap"):
+            continue
+
+        for key, reason in text_files.unchecked_in(manifest.data).items():
+            name = f"{key} in ConfigMap {manifest.name}"
+            yield replace(manifest.as_skipped(reason), type="file", name=name, kind="")
+
+
+def _inputs(texts: list[Text], manifests: list[Manifest]) -> rule_runner.Inputs:
+    by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in manifests)
+    system_rules = rules_for(text.text for text in texts)
+
+    substituted = set()
+    for text in texts:
+        release = text.rendering.release if text.rendering else None
+        if release is not None and release.variables is not None and not release.values:
+            substituted.add(text.path)
+
+    return rule_runner.Inputs(by_kind, system_rules, substituted)
+
+
+def _renderings_by_file(texts: Texts) -> dict[str, Rendering]:
+    """Returns the rendering that each manifest file is applied with."""
+    renderings = {}
+    for rendering in texts.renderings:
+        for file in rendering.package.manifests:
+            renderings[str(file)] = rendering
+    return renderings
+
+
+def _incomplete_paths(
+    documents: list[tuple[Text, objects.Document]], findings: list[LintFinding]
+) -> set[str]:
+    """Returns the files that may have an object that the rules do not see."""
+    unreadable = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
+    incomplete = {text.path for text, document in documents if not document.complete}
+    return unreadable | incomplete
+
+
+def _as_strict(finding: LintFinding) -> LintFinding:
+    if finding.severity == "warning":
+        return replace(finding, severity="error", strict=True)
+    return finding
+
+
+def _add_by_file(result: Result, findings: list[LintFinding], texts: Texts) -> None:
+    """Adds the findings to the result by file and position. Those that a comment allows are kept apart."""
     contents = {text.path: text.text for text in texts.texts}
-    for path, file_findings in grouped((finding.path, finding) for finding in findings).items():
-        file_findings.sort(
-            key=lambda f: (f.rule is not objects.UNREADABLE, f.line, f.column, f.rule.id)
-        )
+    by_path = grouped((finding.path, finding) for finding in findings)
+    for path, of_file in by_path.items():
+        of_file.sort(key=_order_in_file)
+
+        # A finding may have been moved to a template, which is not among the texts.
         content = contents[path] if path in contents else text_of(Path(path))
-        kept, allowed = apart_by_comments(
-            file_findings, split(content)[0] if "k8sha" in content else []
-        )
+        lines = split(content)[0] if "k8sha" in content else []
+        kept, allowed = apart_by_comments(of_file, lines)
         result.findings += kept
         result.allowed += allowed
-    return result
+
+
+def _order_in_file(finding: LintFinding) -> tuple[bool, int, int, str]:
+    """What cannot be read comes first."""
+    return finding.rule is not objects.UNREADABLE, finding.line, finding.column, finding.rule.id
 
 
 def _has_unchecked_manifests(
     texts: Texts, findings: list[LintFinding], entries: list[Skipped]
 ) -> bool:
-    """Library charts, components and the templates of other programs are nothing to check."""
+    """Whether the input has manifests that were not checked. Library charts, components and the templates of other
+    programs do not count."""
     if any(rendering.obstacle for rendering in texts.renderings):
         return True
 
@@ -231,6 +274,7 @@ def _has_unchecked_manifests(
     templates |= {entry.path for entry in entries if entry.reason == skipped.NEEDS_VALUE}
     # Such as web.yaml.j2.
     templates |= {entry.path for entry in texts.skipped if entry.type == "file"}
+
     contents = {text.path: text.text for text in texts.texts}
     return any(KIND.search(contents.get(path) or text_of(Path(path))) for path in templates)
 
@@ -252,32 +296,32 @@ def _unreadable(problem: FileProblem) -> LintFinding:
 
 
 def _with_reason(finding: LintFinding, text: Text, lines: list[str]) -> LintFinding:
-    """Gives a cause code if the text need not be a faulty manifest. In an object, LNT-001 is about a variable."""
+    """Marks a finding about a text that need not be a faulty manifest: a template, a patch, or the file of another
+    program. Such a finding does not fail a gate."""
     near = lines[max(finding.line - 2, 0) : finding.line]
+    if finding.rule is REFUSED and near and _may_be_completed(finding, text, near[-1]):
+        return replace(finding, has_placeholder=True)
     if finding.rule is not objects.UNREADABLE:
-        may_be_template = (
-            finding.rule is objects.REFUSED and near and not (text.group and text.group.followed)
-        )
-        is_template = may_be_template and _PLACEHOLDER.match(
-            near[-1], finding.column - 1, finding.column + 200
-        )
-        is_incomplete = may_be_template and not text.group and finding.code in {"", "missing-field"}
-        # Of a kustomization that is not in the input.
-        is_patch = is_incomplete and PATCH.search(text.path)
-        if is_template or is_patch:
-            return replace(finding, has_placeholder=True)
         return finding
+
+    # In an object, LNT-001 is about a variable.
     if finding.object or "{{" in "".join(near):
         return replace(finding, code="not-rendered")
-
-    is_manifest = text.explicit or re.search(r"(?im)^[\s{\"-]*(apiVersion|kind)\b", text.text)
-    if is_manifest:
+    if text.explicit or _MANIFEST_KEY.search(text.text):
         return finding
-
     return replace(finding, code="no-manifests")
 
 
-def _without_text_files(
+def _may_be_completed(finding: LintFinding, text: Text, line: str) -> bool:
+    """Whether a rejected value may be replaced, or its object completed, before it is applied."""
+    if text.group and text.group.followed:
+        return False  # a release deploys the text as it is
+    if has_likely_placeholder(line, finding.column):
+        return True
+    return finding.code in {"", "missing-field"} and text.may_be_patch
+
+
+def _lint_text_files(
     texts: Iterable[Text], result: Result, findings: list[LintFinding]
 ) -> list[Text]:
     """Lints the configuration files that are not YAML, adds their findings, and returns what is left to read."""
@@ -313,85 +357,35 @@ def _read(text: Text, result: Result) -> objects.Document:
     return objects.Document(findings=findings)
 
 
-def _sets(
-    documents: Iterable[tuple[Text, objects.Document]],
-    broken: set[str],
-    namespace: str,
-    texts: Texts,
-) -> Iterator[ManifestSet]:
-    """Yields a set for each group, and the sets of the other files, which may refer to the objects of any group."""
-    groups: dict[Group | None, list[Manifest]] = {}
-    for text, document in documents:
-        groups.setdefault(text.group, []).extend(document.manifests)
-        if text.group and text.path in broken:
-            text.group.complete = False
-        for manifest in document.manifests if text.namespace else ():
-            if manifest.kind not in CLUSTER_SCOPED:
-                manifest.data["metadata"].setdefault("namespace", text.namespace)
-
-    for group, members in ((group, members) for group, members in groups.items() if group):
-        # Several releases may create the same namespace, or include the same file.
-        unique = {(m.ref, "" if m.kind == "Namespace" else repr(m.data)): m for m in members}
-        parts = list(_applied_together([*unique.values()], set()))
-        for together, _ in parts:
-            complete = group.complete and len(parts) == 1
-            yield ManifestSet(
-                together, namespace or usual_namespace(together), complete, foreign={*group.foreign}
-            )
-
-    used = {
-        manifest.namespace for group, members in groups.items() if group for manifest in members
-    }
-    for together, readable in _applied_together(groups.get(None, []), broken):
-        complete = readable and texts.complete
-        yield ManifestSet(
-            together, namespace or usual_namespace(together), complete, foreign={*used}
-        )
-
-
-def _applied_together(
-    manifests: Sequence[Manifest], broken: set[str]
-) -> Iterator[tuple[Sequence[Manifest], bool]]:
-    """Yields the manifests in sets that one cluster can hold, each with whether it is free of ``broken`` files. Two
-    files with the same object are alternatives, such as one per environment. Their folders are then linted separately,
-    and so are the files of a folder that has both."""
-    if _are_distinct(manifests):
-        yield manifests, not broken
-        return
-
-    broken_folders = {Path(path).parent for path in broken}
-    for folder, members in grouped(
-        (Path(manifest.path).parent, manifest) for manifest in manifests
-    ).items():
-        if _are_distinct(members):
-            yield members, folder not in broken_folders
-        else:
-            yield from (
-                (list(group), path not in broken)
-                for path, group in groupby(members, lambda m: m.path)
-            )
-
-
-def _are_distinct(manifests: Iterable[Manifest]) -> bool:
-    """Whether no two files have the same object."""
-    paths: dict[tuple[str, str, str, str], str] = {}
-    return all(
-        paths.setdefault((m.group, m.kind, m.namespace, m.name), m.path) == m.path
-        for m in manifests
-    )
-
-
-def _judge(
+def _lint_set(
     applied: ManifestSet, inputs: rule_runner.Inputs, result: Result
 ) -> Iterator[LintFinding]:
-    # Where two API groups have the same kind, such as Service or Gateway, the rules are about Kubernetes' own.
-    ordered = sorted(
-        applied.manifests, key=lambda m: "." not in m.group or m.group.endswith(".k8s.io")
-    )
-    manifests = {(m.kind, m.namespace, m.name): m for m in ordered}
-    fixer = fixes.Fixer(applied)
+    """Yields the findings about one set. Adds to ``result`` what was judged, what is unknown, and what was skipped."""
+    # By identity, because a manifest is not hashable. Each step removes the manifests that it has checked.
     unchecked = {id(manifest): manifest for manifest in applied.manifests}
-    served = purposes(applied.inventory)
+
+    yield from _run_checks(applied, result, unchecked)
+    yield from _run_lint_rules(applied, inputs, result, unchecked)
+
+    for manifest, violations in definitions.custom_resources(applied):
+        for violation in violations:
+            yield replace(violation, object=manifest.ref)
+        if unchecked.pop(id(manifest), None):
+            result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
+
+    for manifest in unchecked.values():
+        if not _is_checked_with_another(manifest, applied):
+            result.skipped.append(manifest.as_skipped(_why_unchecked(manifest)))
+
+
+def _run_checks(
+    applied: ManifestSet, result: Result, unchecked: dict[int, Manifest]
+) -> Iterator[LintFinding]:
+    """Yields the findings of the checks that also run on a cluster."""
+    manifests = _by_kind_and_name(applied.manifests)
+    fixer = fixes.Fixer(applied)
+    purpose_by_object = purposes(applied.inventory)
+
     for check, outcome in rules.judge(applied):
         if outcome.verdict is Verdict.NOT_EVALUATED:
             continue
@@ -404,137 +398,109 @@ def _judge(
             continue
 
         result.judged += 1
-        if outcome.verdict is Verdict.FAILED:
-            rated = (
-                _rated(outcome, manifest, applied)
-                if manifest and outcome.code in _SELECTS_NOTHING
-                else outcome
-            )
-            finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
-            finding = (
-                replace(finding, purpose=purpose) if (purpose := served.get(str(ref))) else finding
-            )
-            yield fixer.with_fix(finding, manifest) if manifest else finding
+        if outcome.verdict is not Verdict.FAILED:
+            continue
 
-    stateful = rule_runner.run(applied, inputs)
-    yield from stateful.findings
-    result.unknown += stateful.unknown
-    result.skipped += [
-        manifest.as_skipped(skipped.NO_SHELL_PARSER) for manifest in stateful.without_parser
-    ]
-    # A rule about a release does not check what the release deploys.
-    checked = [m for m in stateful.checked if m.kind not in skipped.RELEASES.get(m.group, ())]
-    result.judged += len(checked)
-    for manifest in checked:
-        unchecked.pop(id(manifest), None)
+        rated = outcome
+        if manifest and outcome.code in empty_selectors.CODES:
+            rated = empty_selectors.rated(outcome, manifest, applied)
 
-    for manifest, violations in definitions.custom_resources(applied):
-        yield from (replace(violation, object=manifest.ref) for violation in violations)
-        if unchecked.pop(id(manifest), None):
-            result.skipped.append(manifest.as_skipped(skipped.FIELDS_ONLY))
+        finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
+        purpose = purpose_by_object.get(str(ref))
+        if purpose:
+            finding = replace(finding, purpose=purpose)
+        yield fixer.with_fix(finding, manifest) if manifest else finding
 
-    for manifest in unchecked.values():
-        is_used = (
-            f"{manifest.kind} {manifest.namespace}/{manifest.name}"
-            in applied.inventory.indexes.template_users
-        )
-        if is_used or (manifest.group, manifest.kind) in rules.READ_BY_RULES:
-            continue  # checked as a part of another object, such as a Rollout
 
-        is_validated = (
-            class_of(str(manifest.data["apiVersion"]), manifest.kind)
-            and manifest.kind != definitions.KIND
-        )
-        reason = reason_for(manifest) or (skipped.FIELDS_ONLY if is_validated else skipped.NO_RULE)
-        result.skipped.append(manifest.as_skipped(reason))
+def _by_kind_and_name(manifests: Iterable[Manifest]) -> dict[tuple[str, str, str], Manifest]:
+    """Indexes manifests by kind, namespace and name. Where two API groups have the same kind, such as Service or
+    Gateway, the checks are about Kubernetes' own."""
+
+    def is_built_in(manifest: Manifest) -> bool:
+        return "." not in manifest.group or manifest.group.endswith(".k8s.io")
+
+    built_in_last = sorted(manifests, key=is_built_in)
+    return {(m.kind, m.namespace, m.name): m for m in built_in_last}
+
+
+def _run_lint_rules(
+    applied: ManifestSet, inputs: rule_runner.Inputs, result: Result, unchecked: dict[int, Manifest]
+) -> Iterator[LintFinding]:
+    """Yields the findings of the rules that `lint_rule` declares."""
+    of_rules = rule_runner.run(applied, inputs)
+    yield from of_rules.findings
+
+    result.unknown += of_rules.unknown
+    for manifest in of_rules.without_parser:
+        result.skipped.append(manifest.as_skipped(skipped.NO_SHELL_PARSER))
+
+    for manifest in of_rules.checked:
+        # A rule about a release does not check what the release deploys.
+        if manifest.kind not in skipped.RELEASES.get(manifest.group, ()):
+            result.judged += 1
+            unchecked.pop(id(manifest), None)
+
+
+def _is_checked_with_another(manifest: Manifest, applied: ManifestSet) -> bool:
+    """Whether the rules read an object as a part of another, such as the Deployment that a Rollout refers to."""
+    name = f"{manifest.kind} {manifest.namespace}/{manifest.name}"
+    if name in applied.inventory.indexes.template_users:
+        return True
+    return (manifest.group, manifest.kind) in rules.READ_BY_RULES
+
+
+def _why_unchecked(manifest: Manifest) -> str:
+    other_command = reason_for(manifest)
+    if other_command:
+        return other_command
+
+    is_built_in = class_of(str(manifest.data["apiVersion"]), manifest.kind)
+    if is_built_in and manifest.kind != definitions.KIND:
+        return skipped.FIELDS_ONLY
+    return skipped.NO_RULE
 
 
 def _finding(
     manifest: Manifest | None, rule: Rule, outcome: Finding, first_path: str
 ) -> LintFinding:
-    """Builds a finding. A result without a manifest, such as for a namespace, is reported for the first file."""
-    line, column = (
-        manifest.node(outcome.location.field or "metadata.name")[0].key_place
-        if manifest
-        else (0, 0)
-    )
-    source = f" (from {manifest.source})" if manifest and manifest.source else ""
+    """Places a check's finding in its file. One without a manifest, such as for a namespace, goes to the first file."""
+    path = first_path
+    place = (0, 0)
+    ref = outcome.object
+    message = f"{outcome.subject}: {outcome.seen}"
+    if manifest:
+        node, _ = manifest.node(outcome.location.field or "metadata.name")
+        path = manifest.path
+        place = node.key_place
+        ref = manifest.ref
+        if manifest.source:
+            message = f"{message} (from {manifest.source})"
+
     return LintFinding(
-        manifest.path if manifest else first_path,
-        line,
-        column,
+        path,
+        *place,
         rule,
         "warning" if outcome.severity == "warning" else rule.severity,
         outcome.location.field,
-        f"{outcome.subject}: {outcome.seen}{source}",
+        message,
         outcome.remedy or rule.remedy,
         code=outcome.code,
-        object=manifest.ref if manifest else outcome.object,
+        object=ref,
         outcome=outcome,
     )
 
 
 def reason_for(manifest: Manifest) -> str:
-    """Returns the reason to list the object with; empty if no other command checks it."""
+    """Names the command that checks an object for which ``k8sha lint`` has no rule. Empty if there is none."""
     if (manifest.group, manifest.kind) == ("", "ConfigMap"):
         texts = (manifest.data.get("data") or {}).values()
-        if not any(_CONTINUITY.search(str(text)) for text in texts):
-            return ""
-        return "run k8sha bcp check on the file"
-
-    # The first test avoids importing the chaos rules for every other custom resource.
-    is_experiment = "chaos" in manifest.group and any(
-        linter.group == manifest.group for linter in CHAOS_LINTERS
-    )
-    if not is_experiment:
+        if any(_CONTINUITY.search(str(text)) for text in texts):
+            return "run k8sha bcp check on the file"
         return ""
 
-    return "run k8sha chaos lint on the file"
-
-
-def _rated(finding: Finding, manifest: Manifest, applied: ManifestSet) -> Finding:
-    """A selector that matches nothing stays an error only if a workload has the name of its object, or nearly has its
-    labels. Otherwise it is a warning: another chart or repository may deploy its pods."""
-    spec = manifest.data["spec"]
-    indexes = applied.inventory.indexes
-    selector = spec.get("podSelector") or spec.get("selector") or {}
-    required = dict(selector if manifest.kind == "Service" else selector.get("matchLabels") or {})
-    for term in () if manifest.kind == "Service" else selector.get("matchExpressions") or ():
-        required |= (
-            {term["key"]: term["values"][0]}
-            if term["operator"] == "In" and term.get("values")
-            else {}
-        )
-
-    pods = [
-        (workload.name, workload.labels)
-        for workload in indexes.workloads[manifest.namespace][:_COMPARED]
-    ]
-    pods += [
-        (pod["metadata"]["name"], labels_of(pod))
-        for pod in indexes.pods[manifest.namespace][:_COMPARED]
-    ]
-    name = _SUFFIX.sub("", manifest.name)
-    if any(
-        _SUFFIX.sub("", other) == name or _nearly_has(labels, required) for other, labels in pods
-    ):
-        return finding
-
-    return replace(
-        finding, severity="warning", seen=f"{finding.seen}; its pods may be deployed from elsewhere"
-    )
-
-
-def _nearly_has(labels: Mapping[str, str], required: Mapping[str, str]) -> bool:
-    """Whether some value is there, perhaps misspelt or under another key, and no key has a quite different value."""
-    if any(key in labels and not _is_close(value, labels[key]) for key, value in required.items()):
-        return False
-    return any(_is_close(value, other) for value in required.values() for other in labels.values())
-
-
-def _is_close(value: str, other: str) -> bool:
-    return bool(
-        get_close_matches(
-            _SUFFIX.sub("", value.lower()), [_SUFFIX.sub("", other.lower())], cutoff=0.75
-        )
-    )
+    # This test avoids importing the chaos rules for every other custom resource.
+    if "chaos" not in manifest.group:
+        return ""
+    if any(linter.group == manifest.group for linter in CHAOS_LINTERS):
+        return "run k8sha chaos lint on the file"
+    return ""

@@ -143,42 +143,43 @@ class ManifestSet:
         """Returns the selector labels that no template has, but that pods may get at run time: from their controller,
         from a program that may patch pods (as a database labels its leader), or from one that creates its own pods.
         Empty if such labels are not why the selector matches nothing."""
-        match_labels = (
-            required_labels(selector)
-            if {"matchLabels", "matchExpressions"} & {*selector}
-            else selector
-        )
+        # The selector of a Service is a plain mapping.
+        is_label_selector = "matchLabels" in selector or "matchExpressions" in selector
+        wanted = required_labels(selector) if is_label_selector else selector
+
         indexes = self.inventory.indexes
         label_indexes = indexes.template_labels(namespace), indexes.pod_labels(namespace)
-        later = [
-            key for key in match_labels if not any(index.has_key(key) for index in label_indexes)
-        ]
-        stable_labels = {key: value for key, value in match_labels.items() if key not in later}
-        if not stable_labels and "create" in self._verbs_on_pods:
+        later = []
+        in_templates = {}
+        for key, value in wanted.items():
+            if any(index.has_key(key) for index in label_indexes):
+                in_templates[key] = value
+            else:
+                later.append(key)
+
+        if not in_templates and "create" in self._verbs_on_pods:
             return later
 
-        stable = {"matchLabels": stable_labels} if stable_labels else None
-        if not any(next(index.select(stable), None) for index in label_indexes):
+        # The other labels must select some pod, which may then get the later ones.
+        rest = {"matchLabels": in_templates} if in_templates else None
+        if not any(next(index.select(rest), None) for index in label_indexes):
             return []
-        if self._verbs_on_pods - {"create"} or controller_labels().issuperset(later):
+
+        may_patch_pods = bool(self._verbs_on_pods - {"create"})
+        if may_patch_pods or controller_labels().issuperset(later):
             return later
         return []
 
     @cached_property
     def _verbs_on_pods(self) -> set[str]:
         """The verbs with which the roles allow creating or changing pods."""
-        rules = [
-            rule
-            for role in self.of_kind("Role", "ClusterRole")
-            for rule in role.data.get("rules") or []
-        ]
-        verbs = ("create", "patch", "update")
-        return {
-            verb
-            for rule in rules
-            for verb in verbs
-            if Rule.of(rule).matches(Pair(verb, "", "pods"))
-        }
+        verbs = set()
+        for role in self.of_kind("Role", "ClusterRole"):
+            for rule in role.data.get("rules") or []:
+                for verb in ("create", "patch", "update"):
+                    if Rule.of(rule).matches(Pair(verb, "", "pods")):
+                        verbs.add(verb)
+        return verbs
 
     def shows_services(self, namespace: str) -> bool:
         """Whether the manifests seem to have all Services of a namespace."""
@@ -192,12 +193,16 @@ class ManifestSet:
 def usual_namespace(manifests: Iterable[Manifest]) -> str:
     """Returns the namespace for objects without one. Charts omit it from some templates, but install all into one
     namespace. So if the workloads and their Services name exactly one, it is used; otherwise ``default``."""
-    usual = {*KINDS, "Service", "PodDisruptionBudget", "HorizontalPodAutoscaler", "Ingress"}
-    placed = [manifest for manifest in manifests if manifest.namespace]
-    names = {m.namespace for m in placed if m.kind in usual}
-    custom = (m for m in placed if m.kind not in usual and _is_custom(m))
-    names |= {m.namespace for m in custom if any(m.kind == entry.kind for entry in WORKLOAD_KINDS)}
+    usual_kinds = {*KINDS, "Service", "PodDisruptionBudget", "HorizontalPodAutoscaler", "Ingress"}
+    names = set()
+    for manifest in manifests:
+        if manifest.namespace and (manifest.kind in usual_kinds or _is_custom_workload(manifest)):
+            names.add(manifest.namespace)
     return names.pop() if len(names) == 1 else DEFAULT
+
+
+def _is_custom_workload(manifest: Manifest) -> bool:
+    return _is_custom(manifest) and any(manifest.kind == entry.kind for entry in WORKLOAD_KINDS)
 
 
 def _is_custom(manifest: Manifest) -> bool:

@@ -199,34 +199,42 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
         message = f"it needs the pod network, but the agents that provide that network {need}"
         yield NEVER_READY.failed("no-host-network", at, message, "set hostNetwork: true", "warning")
 
-    keys = (
-        t.get("key")
-        for t in pod.spec.get("tolerations") or ()
-        if t.get("effect", "") in {"", "NoSchedule"}
-    )
-    if not any(key == NOT_READY_TAINT or not key for key in keys):
+    if not _tolerates_not_ready(pod):
         message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
         remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
         yield NEVER_READY.failed(
             "not-ready-not-tolerated", at / "tolerations", message, remedy, "warning"
         )
 
-    strategy = value_at(pod.owner, "spec.strategy") or {}
-    unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
-    is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
-    if (
-        pod.spec.get("hostNetwork")
-        and is_rolling
-        and pod.replicas
-        and not scaled(unavailable, pod.replicas, up=False)
-    ):
-        message = "an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
-        message += (
-            f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}"
+    if _update_needs_spare_node(pod):
+        nodes = "nodes" if pod.replicas > 1 else "node"
+        message = (
+            "an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
+            f"on a cluster with {pod.replicas} eligible {nodes}"
         )
         at = FieldPath(pod.owner, ("spec", "replicas"))
         remedy = "set spec.strategy.rollingUpdate.maxUnavailable to 1"
         yield NOT_REDUNDANT.failed("update-needs-spare-node", at, message, remedy)
+
+
+def _tolerates_not_ready(pod: Pod) -> bool:
+    for toleration in pod.spec.get("tolerations") or ():
+        # An empty key or effect matches all.
+        key = toleration.get("key")
+        if toleration.get("effect", "") in {"", "NoSchedule"} and (
+            not key or key == NOT_READY_TAINT
+        ):
+            return True
+    return False
+
+
+def _update_needs_spare_node(pod: Pod) -> bool:
+    strategy = value_at(pod.owner, "spec.strategy") or {}
+    unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
+    is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
+    if not is_rolling or not pod.spec.get("hostNetwork") or not pod.replicas:
+        return False
+    return not scaled(unavailable, pod.replicas, up=False)
 
 
 def unknown_fields(

@@ -1,4 +1,8 @@
-"""Parses the objects in a text with the position of each field, and reports what the API server would reject."""
+"""Reads the objects of a text, with the position of each field.
+
+`read` parses the text, and has `validation` check each object. An object that the other rules can read becomes a
+`Manifest`. Any other object gets a finding, or is listed as not checked with the reason.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +10,8 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from difflib import get_close_matches
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.model import ObjectRef
@@ -16,23 +19,19 @@ from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import (
     api_versions,
     constraints,
-    kinds,
     resource_fields,
     secret_values,
     skipped,
+    validation,
 )
 from pytest_k8sha.rules.lint.declarations import lint_rule
-from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
-from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.files import STDIN, Text
 from pytest_k8sha.rules.lint.skipped import Skipped
 from pytest_k8sha.rules.lint.unrendered import argument
+from pytest_k8sha.rules.lint.validation import REFUSED, REMOVED, UNKNOWN
 from pytest_k8sha.rules.lint.variables import Variables
-
-if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.engine.shapes import Shape
-
 
 UNREADABLE = Rule(
     "LNT-001",
@@ -42,41 +41,11 @@ UNREADABLE = Rule(
     "code is 2.",
     "correct the file, render it, or exclude it",
 )
-REFUSED = Rule(
-    "LNT-002",
-    "error",
-    "An object that the API server rejects",
-    "A field is missing, has an invalid value, or contradicts another, so the object or its pods cannot be created.",
-    "correct the field",
-    fix="adds or removes the quotes around a number, and puts a single word in a list",
-)
-UNKNOWN = Rule(
-    "LNT-003",
-    "warning",
-    "A field that the kind does not have",
-    "kubectl rejects it, and other clients silently drop it: a misspelt readinessProbe has no effect.",
-    "spell the field as the API does",
-)
-REMOVED = Rule(
-    "LNT-004",
-    "error",
-    "An apiVersion or kind that Kubernetes does not serve",
-    "The version was removed, or the apiVersion or kind is misspelt. The API server has no match for the kind.",
-    "write the apiVersion and kind that are served",
-)
-
 CONFIGURATION_GROUPS = ("kubeadm.k8s.io/", "kubelet.config.k8s.io/", "kubeproxy.config.k8s.io/")
 """The groups of the files that configure Kubernetes itself. They have a kind, but no metadata."""
 
-CODES = {
-    structure.UNKNOWN: "unknown-field",
-    structure.MISSING: "missing-field",
-    structure.QUOTE: "string-expected",
-    structure.UNQUOTE: "quoted-value",
-    structure.TYPE: "wrong-type",
-}
-"""The cause codes of the structural rules."""
-
+_QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
+_MANIFEST_KEY = re.compile(r"apiversion|^kind", re.IGNORECASE | re.MULTILINE)
 _HELM_SOURCE = re.compile(r"# Source: (\S+)")
 _STEP = re.compile(r"\[name=([^\]]*)\]|\[(\d+)\]|([^.\[\]]+)")
 _steps = lru_cache(maxsize=1024)(_STEP.findall)
@@ -90,6 +59,7 @@ class Manifest:
     root: tree.Node
     data: dict[str, Any]
     shared: bool = False
+    """Whether an edit could change another place too, as at a YAML anchor."""
     source: str = ""
     """The Helm template that it was rendered from."""
     has_variables: bool = False
@@ -118,12 +88,10 @@ class Manifest:
     def as_skipped(self, reason: str) -> Skipped:
         """Returns the entry that lists the object as not checked."""
         name = str(self.ref)
-        is_release = self.kind in skipped.RELEASES.get(self.group, ())
-        if is_release and reason == skipped.NO_RULE:
-            return Skipped(
-                "release", name, skipped.NOT_RENDERED, self.path, self.root.line + 1, self.kind
-            )
-        return Skipped("object", name, reason, self.path, self.root.line + 1, self.kind)
+        line = self.root.line + 1
+        if _is_release(self.group, self.kind) and reason == skipped.NO_RULE:
+            return Skipped("release", name, skipped.NOT_RENDERED, self.path, line, self.kind)
+        return Skipped("object", name, reason, self.path, line, self.kind)
 
     def node(self, path: str) -> tuple[tree.Node, bool]:
         """Returns the node of a field such as ``spec.containers[name=web].image``, and whether it exists. If it does
@@ -156,89 +124,108 @@ class Document:
     may_be_patch: bool = False
 
 
-_QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
-
-
 @lint_rule(UNREADABLE, REFUSED, UNKNOWN, REMOVED, constraints.WARNED, files="every manifest")
 def read(text: Text) -> Document:
     """Reads the objects of a text. A file that was found in a folder and has no manifest belongs to another program."""
-    result = Document(may_be_patch=not text.group and bool(constraints.PATCH.search(text.path)))
-    not_a_manifest = Document(
-        skipped=[Skipped("file", text.path, skipped.NOT_A_MANIFEST, text.path)]
-    )
-    may_be_foreign = not text.explicit and not re.search(
-        r"apiversion|^kind", text.text, re.IGNORECASE | re.MULTILINE
-    )
+    may_be_foreign = not text.explicit and not _MANIFEST_KEY.search(text.text)
     if may_be_foreign and (text.hidden or text.path.lower().endswith(".json")):
-        return not_a_manifest  # such as an editor's settings: JSON with comments
+        # Such as the settings of an editor, which are JSON with comments.
+        return _skipped_file(text, skipped.NOT_A_MANIFEST)
 
     documents, mistakes = tree.parse(text.text)
-    template = _template_syntax(text, mistakes)
-    if template:
-        if may_be_foreign:
-            return not_a_manifest
-
-        message = "it has {{, as templates do, and was not rendered"
-        finding = UNREADABLE.finding(
-            text.path, template.line, template.column, template.field, message
-        )
-        remedy = "render it with its template engine and pipe the result to k8sha lint -, or quote a literal {{"
-        return Document(findings=[secret_values.without_key(replace(finding, remedy=remedy))])
+    template_syntax = _template_syntax(text, mistakes)
+    if template_syntax and may_be_foreign:
+        return _skipped_file(text, skipped.NOT_A_MANIFEST)
+    if template_syntax:
+        return Document(findings=[_unrendered_template(text, template_syntax)])
 
     roots = [(root, document.shared) for document in documents for root in _objects(document.root)]
     if not any(mistake.fatal for mistake in mistakes):
         if not roots:
-            return Document(skipped=[Skipped("file", text.path, skipped.NO_OBJECTS, text.path)])
+            return _skipped_file(text, skipped.NO_OBJECTS)
         if not text.explicit and not any(_is_manifest(root) for root, _ in roots):
-            return not_a_manifest
+            return _skipped_file(text, skipped.NOT_A_MANIFEST)
 
+    result = Document(may_be_patch=text.may_be_patch)
     for mistake in mistakes:
-        rule = UNREADABLE if mistake.fatal else TWICE
-        finding = rule.finding(
-            text.path, mistake.line, mistake.column, mistake.field, mistake.message
-        )
+        finding = _syntax_finding(text, mistake)
         if _is_escaped_dollar(text, mistake):
-            message = "\\$ is not an escape sequence of YAML"
-            finding = replace(finding, message=message, remedy="remove the backslash before each $")
-            # Without the backslashes, the rest can be checked. Spaces take their place, so that the columns stay.
-            repaired = _QUOTED_VALUE.sub(
-                lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text.text
-            )
+            repaired = _without_escaped_dollars(text.text)
             if repaired != text.text:
+                # Without the backslashes, the rest can be checked.
                 result = read(replace(text, text=repaired))
                 result.findings.append(finding)
                 return result
+
         result.findings.append(finding if mistake.fatal else secret_values.without_key(finding))
 
+    # The findings of a chart that the linter has rendered are moved to their templates later.
     sources = _helm_sources("" if text.rendering else text.text)
     for root, shared in roots:
-        source = sources[bisect_right(sources, root.line, key=lambda entry: entry[0]) - 1][1]
-        _read_object(result, text.path, root, source, shared=shared)
+        _read_object(result, text.path, root, _source_at(sources, root.line), shared=shared)
     return result
+
+
+def _skipped_file(text: Text, reason: str) -> Document:
+    return Document(skipped=[Skipped("file", text.path, reason, text.path)])
+
+
+def _unrendered_template(text: Text, mistake: tree.Mistake) -> LintFinding:
+    message = "it has {{, as templates do, and was not rendered"
+    remedy = "render it with its template engine and pipe the result to k8sha lint -, or quote a literal {{"
+    finding = UNREADABLE.finding(text.path, mistake.line, mistake.column, mistake.field, message)
+    return secret_values.without_key(replace(finding, remedy=remedy))
+
+
+def _syntax_finding(text: Text, mistake: tree.Mistake) -> LintFinding:
+    """Reports invalid YAML, or a key that is given twice."""
+    rule = UNREADABLE if mistake.fatal else TWICE
+    finding = rule.finding(text.path, mistake.line, mistake.column, mistake.field, mistake.message)
+    if _is_escaped_dollar(text, mistake):
+        message = "\\$ is not an escape sequence of YAML"
+        return replace(finding, message=message, remedy="remove the backslash before each $")
+    return finding
+
+
+def _without_escaped_dollars(text: str) -> str:
+    """Replaces the backslash of each ``\\$`` in a quoted value with a space, so that the columns stay the same."""
+    return _QUOTED_VALUE.sub(lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text)
 
 
 def _template_syntax(text: Text, mistakes: list[tree.Mistake]) -> tree.Mistake | None:
     """Returns the first syntax error on or just below a line with ``{{``."""
-    lines = text.text.split("\n") if mistakes and "{{" in text.text else []
-    mistakes = [mistake for mistake in mistakes if not _is_escaped_dollar(text, mistake)]
-    return next((m for m in mistakes if "{{" in "".join(lines[max(m.line - 2, 0) : m.line])), None)
+    if not mistakes or "{{" not in text.text:
+        return None
+
+    lines = text.text.split("\n")
+    for mistake in mistakes:
+        near = "".join(lines[max(mistake.line - 2, 0) : mistake.line])
+        if "{{" in near and not _is_escaped_dollar(text, mistake):
+            return mistake
+    return None
 
 
 def _is_escaped_dollar(text: Text, mistake: tree.Mistake) -> bool:
     """Whether a syntax error is a ``\\$`` in double quotes, as it is left over from a shell's here-document."""
-    return "escape sequence" in mistake.message and "\\$" in "".join(
-        text.text.split("\n")[mistake.line - 1 :][:1]
-    )
+    if "escape sequence" not in mistake.message:
+        return False
+
+    from_mistake = text.text.split("\n")[mistake.line - 1 :]
+    return bool(from_mistake) and "\\$" in from_mistake[0]
 
 
 def _objects(root: tree.Node) -> list[tree.Node]:
-    """Returns the objects of a document. Those in a list such as DeploymentList may leave out apiVersion and kind."""
+    """Returns the objects of a document."""
     kind = root.text("kind") or ""
     if root.value is None or (kind == "List" and root.get("items") is None):
         return []
 
     items = [item for item in objects(root) if item.value is not None]
-    for item in items if kind != "List" and "apiVersion" in root.entries else ():
+    if kind == "List" or "apiVersion" not in root.entries:
+        return items
+
+    # The items of a list such as DeploymentList may leave out apiVersion and kind.
+    for item in items:
         if item.entries and not {"apiVersion", "kind"} & item.entries.keys():
             item.entries["apiVersion"] = root.entries["apiVersion"]
             item.entries["kind"] = tree.Node(
@@ -251,9 +238,8 @@ def _is_manifest(root: tree.Node) -> bool:
     """Whether a document is meant as an object, even if a field is missing or misspelt. Other programs' files have a
     ``kind`` or an ``apiVersion`` too, such as a kubeconfig or the values of a chart, but no metadata."""
     entries = {name.lower(): node for name, node in root.entries.items()}
-    version, kind = (
-        entries[name].raw if name in entries else "" for name in ("apiversion", "kind")
-    )
+    version = entries["apiversion"].raw if "apiversion" in entries else ""
+    kind = entries["kind"].raw if "kind" in entries else ""
     if "metadata" in entries and entries["metadata"].entries:
         return bool(version or kind)
 
@@ -264,124 +250,143 @@ def _is_manifest(root: tree.Node) -> bool:
 def _read_object(
     result: Document, path: str, root: tree.Node, source: str, *, shared: bool
 ) -> None:
-    """Adds an object, or the reason why the rules cannot check it."""
-    report = Report(path, api="the kind")
-    version = root.text("apiVersion") or ""
-    kind = root.text("kind") or ""
+    """Adds an object to the result, or the reason why the rules cannot check it."""
     # Any value may be encrypted, and an edit would break the checksum.
     if root.get("sops", "mac") is not None:
-        name = f"{kind} {root.text('metadata', 'name') or ''}" if "ENC[" not in kind else path
-        result.skipped.append(Skipped("object", name, skipped.ENCRYPTED, path, root.line + 1))
-        result.complete &= kind in {"Secret", "ConfigMap"} or "ENC[" in kind or "." in version
+        _skip_encrypted(result, path, root)
         return
 
-    metadata = None  # for the documents of other tools, which have no name
-    if kind and version.startswith(CONFIGURATION_GROUPS):
-        metadata = {"name": root.text("clusterName") or "kubernetes"}
-    elif not root.text("metadata", "name") and (version.rpartition("/")[0], kind) in list(
-        resource_fields.FILE_KINDS
-    ):
-        metadata = {"name": path, "namespace": root.text("metadata", "namespace") or ""}
-
+    metadata = _metadata_for_configuration(path, root)
     if metadata:
-        result.manifests.append(
-            Manifest(path, root, {**_data(root, []), "metadata": metadata}, shared, source)
-        )
+        data = {**_data(root, []), "metadata": metadata}
+        result.manifests.append(Manifest(path, root, data, shared, source))
         return
 
-    if not _is_object(report, root):
-        result.findings += report.findings
+    not_an_object = validation.missing_identity(path, root)
+    if not_an_object:
+        result.findings.append(not_an_object)
         result.complete = False
         for nested in _nested_objects(root):
             _read_object(result, path, nested, source, shared=True)
         return
 
-    class_name = api_versions.class_of(version, kind)
-    problem = api_versions.not_served(version, kind)
-    if problem:
-        report.add(REMOVED, root.get(problem.field), problem.message, remedy=problem.remedy)
-        class_name = api_versions.read_as_served(root, version, kind)
-        result.complete &= kind in api_versions.SERVED or kind == "PodSecurityPolicy"
+    version = root.text("apiVersion") or ""
+    kind = root.text("kind") or ""
+    schema = validation.schema_of(path, root)
+    if schema.not_served and kind not in api_versions.SERVED and kind != "PodSecurityPolicy":
+        result.complete = False  # the misspelt kind may be one that another object refers to
 
-    shape = (
-        kinds.shape_of(class_name) if class_name and kind != "CustomResourceDefinition" else None
-    )
     dollars: list[str] = []
     data = _data(root, dollars)
     variables = Variables()
-    if (
-        dollars
-        and kind != "Secret"
-        and kind not in skipped.RELEASES.get(version.rpartition("/")[0], ())
-    ):
-        variables.substitute(root, shape)
-        data = _data(root, dollars) if variables.defaulted else data
+    if dollars and kind != "Secret" and not _is_release(version.rpartition("/")[0], kind):
+        variables.substitute(root, schema.shape)
+        if variables.defaulted:
+            data = _data(root, dollars)
 
     manifest = Manifest(path, root, data, shared, source, has_variables=bool(variables.defaulted))
     if variables.unresolved:
-        result.findings.append(
-            replace(_unresolved(manifest, variables.unresolved[0]), object=manifest.ref)
-        )
+        finding = _unresolved(manifest, variables.unresolved[0])
+        result.findings.append(replace(finding, object=manifest.ref))
         return
 
     for node in variables.defaulted:
+        name = variables.describe(node)
         reason = "values other than the default"
-        result.skipped.append(
-            Skipped("variable", variables.describe(node), reason, path, node.line + 1)
-        )
+        result.skipped.append(Skipped("variable", name, reason, path, node.line + 1))
 
-    findings = (
-        secret_values.not_encoded(path, root, REFUSED)
-        if (version, kind) == ("v1", "Secret")
-        else []
-    )
-    if shape is not None:
-        report.findings += _check_fields(manifest, shape)
-        if not any(finding.rule is REFUSED for finding in report.findings):
-            # The other rules can still check the object.
-            violated = [*constraints.findings(path, root, shape, REFUSED)]
-            if violated and result.may_be_patch:
-                violated = []
-                result.skipped.append(manifest.as_skipped(skipped.PATCH))
-            findings += map(secret_values.without_key, violated) if kind == "Secret" else violated
-    elif "." in manifest.group and not problem:
-        findings = _check_custom_resource(manifest)
+    _add_validated(result, manifest, schema)
 
-    if (
-        shape is None
-        and (name_node := root.get("metadata", "name"))
-        and not isinstance(name_node.value, str | None)
-    ):
-        message = f"expected a string, got {structure.describe_type(name_node)}"
-        report.add(REFUSED, name_node, message, remedy="write the name in quotes")
 
-    for finding in (*findings, *report.findings):
+def _is_release(group: str, kind: str) -> bool:
+    return kind in skipped.RELEASES.get(group, ())
+
+
+def _skip_encrypted(result: Document, path: str, root: tree.Node) -> None:
+    """Lists an object that SOPS has encrypted as not checked."""
+    version = root.text("apiVersion") or ""
+    kind = root.text("kind") or ""
+    is_kind_encrypted = "ENC[" in kind
+
+    name = path if is_kind_encrypted else f"{kind} {root.text('metadata', 'name') or ''}"
+    result.skipped.append(Skipped("object", name, skipped.ENCRYPTED, path, root.line + 1))
+    result.complete &= kind in {"Secret", "ConfigMap"} or is_kind_encrypted or "." in version
+
+
+def _metadata_for_configuration(path: str, root: tree.Node) -> dict[str, str] | None:
+    """Returns metadata for the configuration file of a tool such as kubeadm, which has a kind but no name. Returns None
+    for any other document."""
+    version = root.text("apiVersion") or ""
+    kind = root.text("kind") or ""
+    if kind and version.startswith(CONFIGURATION_GROUPS):
+        return {"name": root.text("clusterName") or "kubernetes"}
+    if root.text("metadata", "name"):
+        return None
+
+    group = version.rpartition("/")[0]
+    if (group, kind) in list(resource_fields.FILE_KINDS):
+        return {"name": path, "namespace": root.text("metadata", "namespace") or ""}
+    return None
+
+
+def _add_validated(result: Document, manifest: Manifest, schema: validation.Schema) -> None:
+    """Adds the findings about an object, and the object itself unless the other rules cannot read it."""
+    validated = validation.validate(manifest, schema, may_be_patch=result.may_be_patch)
+    if validated.is_patch:
+        result.skipped.append(manifest.as_skipped(skipped.PATCH))
+
+    root = manifest.root
+    for finding in (*validated.values, *validated.structure):
         is_named = root.text("metadata", "name") or root.text("metadata", "generateName")
         result.findings.append(replace(finding, object=manifest.ref if is_named else None))
 
-    refused = [finding.field for finding in report.findings if finding.rule is REFUSED]
-    if kind == "PodDisruptionBudget":
+    if not _make_readable(manifest, validated):
+        result.skipped.append(manifest.as_skipped(skipped.INVALID))
+        result.complete = False
+    elif schema.not_served and schema.shape is None:
+        result.skipped.append(manifest.as_skipped(skipped.INVALID))
+    else:
+        result.manifests.append(manifest)
+
+
+def _make_readable(manifest: Manifest, validated: validation.Validation) -> bool:
+    """Returns whether the other rules can read an object. Corrects its ``data`` after a few common mistakes, so that
+    those do not hide the other findings."""
+    data = manifest.data
+    root = manifest.root
+    refused = validated.refused_fields
+
+    if manifest.kind == "PodDisruptionBudget":
         data.setdefault("spec", {})
-    elif kind == "ResourceQuota":  # the rules about quotas cannot evaluate an invalid scope
-        refused += [finding.field for finding in findings]
-    elif (
+        return not refused
+
+    if manifest.kind == "ResourceQuota":
+        # The rules about quotas cannot evaluate an invalid scope.
+        return not refused and not validated.values
+
+    if (
         refused == ["spec"]
         and root.get("spec", "template", "spec")
         and not root.get("spec", "selector")
     ):
-        # What the missing selector would have.
-        labels = labels_of(data["spec"]["template"]) or {"app": manifest.name}
-        data["spec"]["template"].setdefault("metadata", {})["labels"] = labels
-        data["spec"]["selector"], refused = {"matchLabels": labels}, []
-    elif kind == "ConfigMap" and refused and all(name.startswith("data.") for name in refused):
-        entries = manifest.node("data")[0].entries  # the program's settings can still be checked
-        data["data"], refused = {key: node.text() or node.raw for key, node in entries.items()}, []
+        # Assume the selector that the workload is meant to have.
+        template = data["spec"]["template"]
+        labels = labels_of(template) or {"app": manifest.name}
+        template.setdefault("metadata", {})["labels"] = labels
+        data["spec"]["selector"] = {"matchLabels": labels}
+        return True
 
-    if (problem and shape is None) or refused:
-        result.skipped.append(manifest.as_skipped(skipped.INVALID))
-        result.complete &= not refused
-    else:
-        result.manifests.append(manifest)
+    if (
+        manifest.kind == "ConfigMap"
+        and refused
+        and all(name.startswith("data.") for name in refused)
+    ):
+        # With its values as strings, the program's settings can still be checked.
+        node, _ = manifest.node("data")
+        data["data"] = {key: value.text() or value.raw for key, value in node.entries.items()}
+        return True
+
+    return not refused
 
 
 def _nested_objects(node: tree.Node) -> Iterator[tree.Node]:
@@ -391,24 +396,6 @@ def _nested_objects(node: tree.Node) -> Iterator[tree.Node]:
             yield child
         else:
             yield from _nested_objects(child)
-
-
-def _check_custom_resource(manifest: Manifest) -> list[LintFinding]:
-    """Reports a wrong API group, and unknown fields. Types are not checked, since a value may be a variable."""
-    problem, shape = resource_fields.describe(str(manifest.data["apiVersion"]), manifest.kind)
-    report = Report(manifest.path, api="the kind")
-    spec = manifest.root.get("spec")
-    if shape and spec and spec.entries:
-        structure.check(report, spec, shape)
-
-    report.findings = [
-        _translated(f, manifest) for f in report.findings if f.rule is structure.UNKNOWN
-    ]
-    if problem:
-        report.add(
-            REMOVED, manifest.root.get(problem.field), problem.message, remedy=problem.remedy
-        )
-    return report.findings
 
 
 def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
@@ -426,87 +413,22 @@ def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
 
 def _helm_sources(text: str) -> list[tuple[int, str]]:
     """Returns Helm's ``# Source:`` comments with their line numbers, after an empty entry for the start of the text."""
-    lines = enumerate(text.split("\n")) if "# Source: " in text else ()
-    return [
-        (-1, ""),
-        *((number, match[1]) for number, line in lines if (match := _HELM_SOURCE.match(line))),
-    ]
+    sources = [(-1, "")]
+    if "# Source: " not in text:
+        return sources
+
+    for number, line in enumerate(text.split("\n")):
+        match = _HELM_SOURCE.match(line)
+        if match:
+            sources.append((number, match[1]))
+    return sources
 
 
-def _is_object(report: Report, root: tree.Node) -> bool:
-    """Whether the document has an apiVersion, a kind and a name. If not, it is reported and cannot be linted."""
-    if not isinstance(root.value, dict):
-        report.add(REFUSED, root, f"expected an object, got {structure.describe_type(root)}")
-        return False
-
-    absent = [name for name in ("apiVersion", "kind") if not root.text(name)]
-    if not any(
-        (name := root.get("metadata", key)) and name.value for key in ("name", "generateName")
-    ):
-        absent.append("metadata.name")
-
-    if absent:
-        version = api_versions.SERVED.get(root.text("kind") or "")
-        fields = ", ".join(
-            f"{name}: {version}" if name == "apiVersion" and version else name for name in absent
-        )
-        usual_keys = {"apiVersion", "kind", "metadata", "spec", "data"}
-        other_keys = [name for name in root.entries if name not in usual_keys and name.isalpha()]
-        near = get_close_matches(absent[0].partition(".")[0], other_keys, n=1, cutoff=0.7)
-        hint = f"; {near[0]!r} is misspelt" if near else ""
-        report.add(REFUSED, root, f"{', '.join(absent)} missing{hint}", remedy=f"write {fields}")
-    return not absent
-
-
-def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
-    """Reports the fields that the API server would reject or drop. Empty fields, common with Helm, count as absent."""
-    report = Report(manifest.path, api="the kind")
-    structure.check(report, manifest.root, shape)
-    rated = (kinds.rated(f, shape) if f.rule is structure.UNKNOWN else f for f in report.findings)
-    findings = [
-        _translated(finding, manifest) for finding in rated if finding.rule is not structure.EMPTY
-    ]
-    if findings and manifest.kind == "Secret":
-        findings = secret_values.without_values(findings, manifest.root)
-
-    absent = next(
-        (path for path in kinds.SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), ""
-    )
-    if absent and not any(finding.rule is REFUSED for finding in findings):
-        report.add(
-            REFUSED, manifest.node(absent)[0], f"{absent} is missing", remedy=f"write {absent}"
-        )
-        findings.append(report.findings[-1])
-    return findings
-
-
-def _translated(finding: LintFinding, manifest: Manifest) -> LintFinding:
-    """Maps a structural finding to this linter's rule ids, and drops edits that would change the object's meaning."""
-    rule = UNKNOWN if finding.rule is structure.UNKNOWN else REFUSED
-    edits = finding.edits
-    remedy = finding.remedy
-    field = finding.field.removeprefix(manifest.root.field).removeprefix(".")
-    if finding.rule is structure.QUOTE and field.startswith(
-        "data." if manifest.kind == "Secret" else "binaryData."
-    ):
-        # In quotes, the digits would be decoded as base64.
-        edits = ()
-        remedy = "encode the value in base64"
-    elif finding.rule is structure.UNQUOTE and field.endswith((".mode", ".defaultMode")):
-        edits = ()
-        remedy = "write the mode as a number; an octal mode needs a leading zero, as in 0644"
-    elif manifest.shared or manifest.has_variables:
-        # An edit at an anchor would change its aliases too.
-        edits = ()
-
-    code = CODES.get(finding.rule, "")
-    finding = replace(
-        finding, rule=rule, severity=rule.severity, edits=edits, remedy=remedy, code=code
-    )
-    if rule is not UNKNOWN:
-        return finding
-
-    return secret_values.without_key(finding)
+def _source_at(sources: list[tuple[int, str]], line: int) -> str:
+    """Returns the template of the last ``# Source:`` comment up to a line."""
+    following = bisect_right(sources, line, key=lambda entry: entry[0])
+    _, template = sources[following - 1]
+    return template
 
 
 def _data(node: tree.Node, dollars: list[str]) -> Any:

@@ -11,9 +11,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.lint.objects import REFUSED, REMOVED, UNREADABLE
+from pytest_k8sha.rules.lint.objects import UNREADABLE
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE, Skipped
 from pytest_k8sha.rules.lint.unrendered import CHART, parsed, text_of
+from pytest_k8sha.rules.lint.validation import REFUSED, REMOVED
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io import tree
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 Position = tuple[str, int, int]
 Steps = list[tuple[str | int, "tree.Node"]]
 """The way from an object to one of its fields: each key or index with its value."""
+_CHOOSES_VERSION = re.compile(r"Capabilities|apiVersion: *\{\{")
 _PART_IS_EMPTY = re.compile(r"^[-.:/]|[-.:/]$")
 
 
@@ -32,11 +34,8 @@ def in_sources(
 ) -> list[LintFinding]:
     """Returns the findings at their sources, once for each object. Updates ``skipped``."""
     origins = {text.path: _Origin(text.rendering) for text in texts if text.rendering}
-    followed = {
-        name for group in {text.group for text in texts} if group for name in group.followed
-    }
     moved: dict[object, LintFinding] = {}
-    count = Counter[object]()
+    occurrences = Counter[object]()
     for finding in dict.fromkeys(findings):
         placed = finding
         origin = origins.get(finding.path)
@@ -52,25 +51,40 @@ def in_sources(
                 # The user's values may replace the image.
                 placed = replace(placed, has_broken_cause=False)
 
-        count[key := (placed.position, finding.path)] += 1
-        placed = replace(placed, occurrence=count[key]) if count[key] > 1 else placed
+        # One line of a template can render several objects with the same finding.
+        key = (placed.position, finding.path)
+        occurrences[key] += 1
+        if occurrences[key] > 1:
+            placed = replace(placed, occurrence=occurrences[key])
         moved.setdefault((placed.position, placed.object), placed)
 
-    entries = [
-        e
-        for e in skipped
-        if e.type != "release" or (e.kind, re.split("[ /]", e.name)[-1]) not in followed
-    ]
-    for index, entry in enumerate(entries):
-        origin = origins.get(entry.path)
-        if origin:
-            path, line, _ = origin.source_position(entry.line, 1)
-            entries[index] = replace(
-                entry, name=entry.name.replace(entry.path, path), path=path, line=line
-            )
-
-    skipped[:] = dict.fromkeys(entries)
+    entries = _without_followed_releases(skipped, texts)
+    skipped[:] = dict.fromkeys(_entry_in_source(entry, origins) for entry in entries)
     return list(moved.values())
+
+
+def _without_followed_releases(skipped: list[Skipped], texts: Sequence[Text]) -> list[Skipped]:
+    """Leaves out the releases whose charts or folders were rendered and linted after all."""
+    followed: set[tuple[str, str]] = set()
+    for group in {text.group for text in texts}:
+        if group:
+            followed |= group.followed
+
+    entries = []
+    for entry in skipped:
+        name = re.split("[ /]", entry.name)[-1]  # of `Kind namespace/name`
+        if entry.type != "release" or (entry.kind, name) not in followed:
+            entries.append(entry)
+    return entries
+
+
+def _entry_in_source(entry: Skipped, origins: dict[str, _Origin]) -> Skipped:
+    origin = origins.get(entry.path)
+    if origin is None:
+        return entry
+
+    path, line, _ = origin.source_position(entry.line, 1)
+    return replace(entry, name=entry.name.replace(entry.path, path), path=path, line=line)
 
 
 class _Origin:
@@ -116,112 +130,133 @@ class _Origin:
 
     def why_unknown(self, finding: LintFinding, path: str) -> str:
         """Returns the reason if a finding depends on something that only the cluster has."""
-        node = next(
-            (
-                node
-                for _, node in reversed(self._steps(finding.line, finding.column, finding.field))
-            ),
-            None,
-        )
-        last = node.last_line + 1 if node and not node.entries else finding.line
-        has_variable = "${" in "".join(self._lines[finding.line - 1 : last])
-        if has_variable and (
-            self._rendering.release.variables is not None or finding.rule in {UNREADABLE, REFUSED}
-        ):
+        steps = self._steps(finding.line, finding.column, finding.field)
+        node = steps[-1][1] if steps else None
+
+        last_line = node.last_line + 1 if node and not node.entries else finding.line
+        has_variable = "${" in "".join(self._lines[finding.line - 1 : last_line])
+        is_substituted = self._rendering.release.variables is not None
+        if has_variable and (is_substituted or finding.rule in {UNREADABLE, REFUSED}):
             return f"{finding.field} has a variable whose value is not in the files"
 
-        has_defaults = self.has_default_values
-        if has_defaults and node and finding.rule is REFUSED:
-            values = [node, *node.entries.values()] if finding.code == "missing-field" else [node]
-            if any(
-                not v.value or _PART_IS_EMPTY.search(v.text() or "") for v in values if v.value != 0
-            ):
+        if self.has_default_values:
+            if node and finding.rule is REFUSED and _has_empty_value(node, finding):
+                return NEEDS_VALUE
+            if finding.code.startswith("missing-key:") and self._templates_have_key(finding):
                 return NEEDS_VALUE
 
-        if (
-            has_defaults
-            and finding.code.startswith("missing-key:")
-            and self._templates_have_key(finding)
-        ):
-            return NEEDS_VALUE
         if finding.rule is UNREADABLE:
             return "its rendered manifests cannot be read"
-        if finding.rule is REMOVED and re.search(
-            r"Capabilities|apiVersion: *\{\{", text_of(Path(path))
-        ):
+        if finding.rule is REMOVED and _CHOOSES_VERSION.search(text_of(Path(path))):
             return "its apiVersion depends on the cluster"
         return ""
 
     def _templates_have_key(self, finding: LintFinding) -> bool:
         """Whether other values may give a ConfigMap or Secret of the chart the key that a reference misses."""
         steps = self._steps(finding.line, finding.column, finding.field)
-        reference = next((node for _, node in reversed(steps) if node.entries), None)
-        if reference is None:
+        mappings = [node for _, node in steps if node.entries]
+        if not mappings:
             return False
 
-        items = reference.get("items")
-        keys = [node.text("key") for node in (items.members if items else [reference])]
-        absent = [key for key in keys if key and not _has_key(self._rendering.text, key)]
-        templates = "\n".join(
-            text_of(file) for file in self._package.inputs if "templates" in file.parts
-        )
-        return bool(absent) and all(_has_key(templates, key) for key in absent)
+        missing = [key for key in _keys_of(mappings[-1]) if not _has_key(self._rendering.text, key)]
+        if not missing:
+            return False
+
+        templates = [text_of(file) for file in self._package.inputs if "templates" in file.parts]
+        text = "\n".join(templates)
+        return all(_has_key(text, key) for key in missing)
 
     def source_position(self, line: int, column: int, name: str = "") -> Position:
+        """Returns the position in the package's files that a position in the rendered text comes from."""
         steps = self._steps(line, column, name)
         package = self._package
         fallback = [*package.kustomizations, *package.manifests, package.file][0]
         if package.file.name == CHART:
-            comment = next(
-                (text for text in reversed(self._lines[:line]) if text.startswith("# Source: ")), ""
-            )
-            template = package.file.parent / comment.partition("/")[2]
-            return _line_of(steps, template) or (
-                str(template if template.is_file() else fallback),
-                1,
-                1,
-            )
+            return self._position_in_chart(line, steps, fallback)
         if not steps:
             return str(fallback), 1, 1
+        return self._position_in_kustomization((line, column), steps, fallback)
 
-        root = steps[0][1]
-        field = steps[-1][1]
-        best: tuple[tuple[int, bool, int], Position] = (0, False, 0), (str(fallback), 1, 1)
+    def _position_in_chart(self, line: int, steps: Steps, fallback: Path) -> Position:
+        """Helm names the template of each document in a comment, as in ``# Source: CHART/templates/web.yaml``."""
+        above = reversed(self._lines[:line])
+        comment = next((text for text in above if text.startswith("# Source: ")), "")
+        template = self._package.file.parent / comment.partition("/")[2]
+
+        position = _line_of(steps, template)
+        if position:
+            return position
+        return str(template if template.is_file() else fallback), 1, 1
+
+    def _position_in_kustomization(
+        self, place: tuple[int, int], steps: Steps, fallback: Path
+    ) -> Position:
+        """Searches the resources and patches for the same object. The best source has the longest name, then the same
+        value, and then most of the steps."""
+        _, root = steps[0]
+        last_step, field = steps[-1]
+        best_rank = (0, False, 0)
+        best_position = (str(fallback), 1, 1)
         for file, source in self._sources:
-            source_name = source.text("metadata", "name") or ""
-            # Or has a prefix.
-            is_same = source_name in (root.text("metadata", "name") or "") or "${" in source_name
-            if source_name and is_same and source.text("kind") == root.text("kind"):
-                depth, node = _descend(source, steps)
-                position = (
-                    node.key_place
-                    if field.key_place == (line, column) or depth < len(steps)
-                    else node.place
-                )
-                rank = len(source_name), depth == len(steps) and node.raw == field.raw, depth
-                if rank > best[0]:
-                    best = rank, (str(file), *position)
+            name = source.text("metadata", "name") or ""
+            # The rendered name may have a prefix or a suffix.
+            is_same = name in (root.text("metadata", "name") or "") or "${" in name
+            if not name or not is_same or source.text("kind") != root.text("kind"):
+                continue
+
+            depth, node = _descend(source, steps)
+            has_field = depth == len(steps)
+            rank = (len(name), has_field and node.raw == field.raw, depth)
+            if rank > best_rank:
+                is_at_key = field.key_place == place or not has_field
+                line, column = node.key_place if is_at_key else node.place
+                best_rank = rank
+                best_position = (str(file), line, column)
 
         # A kustomization may have set the value.
-        if not best[0][1] and steps[-1][0] not in {"name", "namespace"}:
-            positions = (_line_of(steps[-1:], file) for file in package.kustomizations if field.raw)
-            return next(filter(None, positions), best[1])
-        return best[1]
+        _, has_same_value, _ = best_rank
+        if not has_same_value and field.raw and last_step not in {"name", "namespace"}:
+            for kustomization in self._package.kustomizations:
+                position = _line_of(steps[-1:], kustomization)
+                if position:
+                    return position
+        return best_position
 
 
 def _has_key(text: str, key: str) -> bool:
     return bool(re.search(rf"(?m)^ +[\"']?{re.escape(key)}[\"']?:", text))
 
 
+def _has_empty_value(node: tree.Node, finding: LintFinding) -> bool:
+    """Whether a rejected field is empty, or has an empty part such as the tag in ``web:``."""
+    candidates = [node]
+    if finding.code == "missing-field":
+        candidates += node.entries.values()
+
+    for candidate in candidates:
+        is_empty = not candidate.value or _PART_IS_EMPTY.search(candidate.text() or "")
+        if is_empty and candidate.value != 0:
+            return True
+    return False
+
+
+def _keys_of(reference: tree.Node) -> list[str]:
+    """Returns the keys of a ConfigMap or Secret that a variable or a volume refers to."""
+    items = reference.get("items")
+    selectors = items.members if items else [reference]
+    keys = [selector.text("key") for selector in selectors]
+    return [key for key in keys if key]
+
+
 def _descend(node: tree.Node, steps: Steps) -> tuple[int, tree.Node]:
     """Returns how many of the steps a source has, and its node after them. Items of a list are matched by name."""
     for depth, (step, rendered) in enumerate(steps[1:], start=1):
         name = rendered.text("name") if isinstance(step, int) else None
-        child = (
-            next((item for item in node.members if item.text("name") == name), None)
-            if name
-            else node.child(step)
-        )
+        if name:
+            child = next((item for item in node.members if item.text("name") == name), None)
+        else:
+            child = node.child(step)
+
         if child is None:
             return depth, node
         node = child

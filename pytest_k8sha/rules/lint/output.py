@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
-from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE
+from pytest_k8sha.rules.lint.skipped import FIELDS_ONLY, NO_RULE, Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
@@ -27,33 +27,39 @@ def text(result: Result, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
 
 
 def _not_checked(result: Result) -> Iterator[str]:
+    """Yields the lines that say what the findings do not cover."""
     yield from result.notes
+    yield from _skipped_lines(result.skipped)
+
+    if result.nothing_checked and result.objects:
+        yield "nothing was checked: no rule applies to any of the objects"
+    elif result.nothing_checked:
+        yield "nothing was checked"
+
+    if result.unknown:
+        results = output.counted(len(result.unknown), "result")
+        yield f"{results} unknown from the manifests alone: --format json gives the reasons"
+    if result.judged:
+        yield f"not checked, because they need a cluster: {', '.join(rules.NEED_A_CLUSTER)}"
+
+
+def _skipped_lines(skipped: Sequence[Skipped]) -> Iterator[str]:
+    """Yields one line for each type and reason. Objects for which there is no rule are counted by kind."""
     groups: dict[tuple[str, str], Counter[str]] = {}
-    for entry in result.skipped:  # one line for each type and reason; objects are counted by kind
-        name = (
-            entry.kind
-            if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY}
-            else entry.name
-        )
+    for entry in skipped:
+        is_counted_by_kind = entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY}
+        name = entry.kind if is_counted_by_kind else entry.name
         groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
 
     for (type_, reason), names in groups.items():
-        listed = ", ".join(
-            name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED)
-        )
-        remainder = f" and {len(names) - NAMED} more in --format json" if len(names) > NAMED else ""
-        yield f"not checked: {names.total()} {type_}{'s' if names.total() > 1 else ''} ({reason}): {listed}{remainder}"
+        listed = ", ".join(_with_count(name, count) for name, count in names.most_common(NAMED))
+        if len(names) > NAMED:
+            listed = f"{listed} and {len(names) - NAMED} more in --format json"
+        yield f"not checked: {output.counted(names.total(), type_)} ({reason}): {listed}"
 
-    if result.nothing_checked:
-        yield "nothing was checked" + ": no rule applies to any of the objects" * bool(
-            result.objects
-        )
 
-    if result.unknown:
-        count = len(result.unknown)
-        yield f"{count} result{'s' * (count > 1)} unknown from the manifests alone: --format json gives the reasons"
-    if result.judged:
-        yield f"not checked, because they need a cluster: {', '.join(rules.NEED_A_CLUSTER)}"
+def _with_count(name: str, count: int) -> str:
+    return name if count == 1 else f"{name} ({count})"
 
 
 def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:

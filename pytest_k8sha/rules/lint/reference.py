@@ -45,6 +45,7 @@ def rules() -> dict[Rule, list[str]]:
 
 
 def _inputs(declaration: Declaration) -> list[str]:
+    """Describes what a rule's function reads."""
     files = declaration.files
     if isinstance(files, TextFormat):
         return [f"the configuration of {files.program}"]
@@ -53,8 +54,10 @@ def _inputs(declaration: Declaration) -> list[str]:
     if declaration.images == ALL_IMAGES:
         return ["every container"]
 
-    kinds = [f"{kind}.{group}" if "." in group else kind for group, kind in declaration.kinds]
-    return [*kinds, *(f"the image {image}" for image in declaration.images)]
+    inputs = []
+    for group, kind in declaration.kinds:
+        inputs.append(f"{kind}.{group}" if "." in group else kind)
+    return inputs + [f"the image {image}" for image in declaration.images]
 
 
 def descriptions() -> dict[str, dict[str, Any]]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.rules.lint import unrendered
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
-from pytest_k8sha.rules.lint.outcomes import Outcome, Status
+from pytest_k8sha.rules.lint.render_result import RenderResult, Status
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.roots import Rendering
@@ -72,7 +72,7 @@ def _has_other_finding(rendering: Rendering) -> bool:
     return bool(rendering.package.problems)
 
 
-def _finding(rendering: Rendering, outcome: Outcome, release: str) -> LintFinding:
+def _finding(rendering: Rendering, outcome: RenderResult, release: str) -> LintFinding:
     package = rendering.package
     file, line = outcome.position or (package.file, 1)
     kind = "chart" if package.file.name == unrendered.CHART else "kustomization"

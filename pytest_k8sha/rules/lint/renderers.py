@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands, limits
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.rules.lint.api_versions import SERVED
-from pytest_k8sha.rules.lint.outcomes import NoResultError, Outcome, Status
+from pytest_k8sha.rules.lint.render_result import NoResultError, RenderResult, Status
 from pytest_k8sha.rules.lint.skipped import ReleaseKind
 from pytest_k8sha.rules.lint.unrendered import CHART, Package, real_path, text_of
 
@@ -77,20 +77,20 @@ def render(package: Package, folder: Path, release: Release) -> tuple[str, str]:
     return outcome.text, explanation(outcome)
 
 
-def explanation(outcome: Outcome) -> str:
+def explanation(outcome: RenderResult) -> str:
     """Returns why a package was not rendered, with what to do; empty if it was."""
     return outcome.reason and f"{outcome.reason}; run `{outcome.command} | k8sha lint -`"
 
 
-def attempt(package: Package, folder: Path, release: Release) -> Outcome:
+def attempt(package: Package, folder: Path, release: Release) -> RenderResult:
     """Renders a package, or finds out whether it is broken."""
     from pytest_k8sha.core import temporary
 
     is_chart = package.file.name == CHART
     if package.refusal:
-        outcome = Outcome(Status.REFUSED, package.refusal)
+        outcome = RenderResult(Status.REFUSED, package.refusal)
     elif package.obstacle or release.obstacle:
-        outcome = Outcome(Status.NOT_CHECKED, package.obstacle or release.obstacle)
+        outcome = RenderResult(Status.NOT_CHECKED, package.obstacle or release.obstacle)
     else:
         try:
             with temporary.folder() as scratch:
@@ -98,11 +98,11 @@ def attempt(package: Package, folder: Path, release: Release) -> Outcome:
                     package, folder, release, scratch
                 )
         except NoResultError as error:
-            outcome = Outcome(Status.NOT_CHECKED, str(error))
+            outcome = RenderResult(Status.NOT_CHECKED, str(error))
 
     if outcome.status is Status.REFUSED and not is_chart:
         doubt = _other_cause(package, release)
-        outcome = Outcome(Status.UNDECIDED, doubt) if doubt else outcome
+        outcome = RenderResult(Status.UNDECIDED, doubt) if doubt else outcome
 
     template = "helm template {} {}" if is_chart else "kubectl kustomize {} {}"
     return replace(
@@ -111,7 +111,7 @@ def attempt(package: Package, folder: Path, release: Release) -> Outcome:
     )
 
 
-def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
+def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> RenderResult:
     from pytest_k8sha.rules.lint.charts.diagnosis import Chart  # it imports tarfile
 
     helm = partial(_helm, package, release, scratch)
@@ -174,7 +174,7 @@ def _helm(
     )
 
 
-def _kustomization(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
+def _kustomization(package: Package, folder: Path, release: Release, scratch: Path) -> RenderResult:
     target = real_path(folder)
     if release.overlay or package.file == folder:
         overlay = {"resources": ["."], **release.overlay}
@@ -190,7 +190,7 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
 
     done = _kustomize(target)
     if not done.code:
-        return Outcome(Status.RENDERED, text=done.stdout)
+        return RenderResult(Status.RENDERED, text=done.stdout)
 
     # An older release would refuse valid fields. It does not know sortOptions.
     (scratch / "kustomization.yaml").write_text(
@@ -199,7 +199,7 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
     if _kustomize(scratch).code:
         raise NoResultError("kustomize does not work, or is older than 5.0")
 
-    return Outcome(Status.REFUSED, "kustomize does not build it")
+    return RenderResult(Status.REFUSED, "kustomize does not build it")
 
 
 def _kustomize(folder: Path) -> Completed:

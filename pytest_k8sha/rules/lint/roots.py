@@ -29,7 +29,7 @@ from pytest_k8sha.rules.lint.unrendered import (
 if TYPE_CHECKING:
     from concurrent.futures import Executor, Future
 
-    from pytest_k8sha.rules.lint.outcomes import Outcome
+    from pytest_k8sha.rules.lint.render_result import RenderResult
 
 MAX_RELEASES = 1000
 # ten times as fast as with ^.
@@ -44,12 +44,12 @@ class Rendering:
 
     package: Package
     release: Release
-    output: Future[Outcome] | None
-    validation: Future[Outcome] | None = None
+    output: Future[RenderResult] | None
+    validation: Future[RenderResult] | None = None
     _parsed: dict[str, list[dict[str, Any]]] = field(default_factory=dict, init=False)
 
     @property
-    def outcome(self) -> Outcome | None:
+    def outcome(self) -> RenderResult | None:
         attempt = self.output or self.validation
         return attempt.result() if attempt else None
 
@@ -61,20 +61,28 @@ class Rendering:
 
     @cached_property
     def text(self) -> str:
+        """Its manifests, with the variables of its release substituted."""
         if self.output is None:
-            return "\n---\n".join(map(text_of, self.package.manifests))
-        variables = self.release.variables or {}
-        text = self.output.result().text
-        return _VARIABLE.sub(
-            lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], text
-        )
+            return "\n---\n".join(text_of(file) for file in self.package.manifests)
+        return _VARIABLE.sub(self._value_of, self.output.result().text)
+
+    def _value_of(self, variable: re.Match[str]) -> str:
+        """A variable that the release does not define stays as it is."""
+        name, default = variable.groups()
+        values = self.release.variables or {}
+        if name not in values:
+            return variable[0]
+        return values[name] or default or ""
 
     @cached_property
     def _by_kind(self) -> dict[str, list[str]]:
-        documents = re.split(r"(?m)^---", self.text)
-        return grouped(
-            (match[1] if (match := KIND.search(text)) else "", text) for text in documents
-        )
+        """The texts of its documents by kind, so that only those of a few kinds need to be parsed."""
+        by_kind: dict[str, list[str]] = {}
+        for document in re.split(r"(?m)^---", self.text):
+            match = KIND.search(document)
+            kind = match[1] if match else ""
+            by_kind.setdefault(kind, []).append(document)
+        return by_kind
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         if kind not in self._parsed:
@@ -111,27 +119,38 @@ def groups(
 ) -> list[Group]:
     """Returns a group for each root that no release deploys, and for each folder whose ``files`` have releases that
     deploy other folders."""
-    folders = grouped((file.parent, file) for file in files)
-    plain = [
-        Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None)
-        for at, paths in folders.items()
-    ]
+    plain = []
+    for folder, paths in grouped((file.parent, file) for file in files).items():
+        package = Package(folder, {real_path(path) for path in paths}, paths)
+        plain.append(Rendering(package, Release(), None))
+
     with ExitStack() as cleanup:
         repository = _Repository(cleanup, [Path.cwd(), *map(real_path, arguments)])
+        # All roots are started before any is followed, so that they render in parallel.
         starts = [repository.start(root, root.file.parent, Release()) for root in roots]
         candidates = [repository.follow(start) for start in starts]
-        candidates += [group for group in map(repository.follow, plain) if group.followed]
+        for rendering in plain:
+            group = repository.follow(rendering)
+            if group.followed:
+                candidates.append(group)
+
         for attempt in repository.outputs.values():
             attempt.result()  # leaving the block cancels what has not started
 
+    return _without_deployed(candidates)
+
+
+def _without_deployed(candidates: list[Group]) -> list[Group]:
+    """Leaves out each group whose files are all deployed by larger groups."""
+    inputs = {group: group.inputs for group in candidates}
+    largest_first = sorted(candidates, key=lambda group: -len(inputs[group]))
+
     kept = set()
     deployed = set[Path]()
-    for group, inputs in sorted(
-        ((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])
-    ):
-        if not inputs <= deployed:
+    for group in largest_first:
+        if not inputs[group] <= deployed:
             kept.add(group)
-            deployed |= inputs
+            deployed |= inputs[group]
 
     return [group for group in candidates if group in kept]
 
@@ -142,14 +161,16 @@ class _Repository:
 
     cleanup: ExitStack
     tops: Sequence[Path]
-    outputs: dict[tuple[Path, str], Future[Outcome]] = field(default_factory=dict)
+    outputs: dict[tuple[Path, str], Future[RenderResult]] = field(default_factory=dict)
 
     @cached_property
     def pool(self) -> Executor:
-        # It imports logging, and plain manifests need neither.
+        # Both imports are slow, and plain manifests need neither.
         from concurrent.futures import ThreadPoolExecutor
 
-        pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
+        from pytest_k8sha.core.processes import usable_cores
+
+        pool = ThreadPoolExecutor(min(8, usable_cores()))
         self.cleanup.callback(pool.shutdown, cancel_futures=True)
         return pool
 

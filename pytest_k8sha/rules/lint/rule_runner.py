@@ -1,4 +1,8 @@
-"""Applies the rules of this package to a set of manifests."""
+"""Applies the lint rules to a set of manifests, and gives each finding its file and line.
+
+The declaration of a rule says what it is called with: each container, each object of a kind, a configuration file, or
+the whole set. See `declarations`.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +24,9 @@ from pytest_k8sha.rules.lint.containers import (
     servers,
     shell_syntax,
 )
-from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
-from pytest_k8sha.rules.lint.engine.finding import LintFinding, source_of
+from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Scope
+from pytest_k8sha.rules.lint.declarations import WholeSet, declared_in
+from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
@@ -29,6 +34,7 @@ from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.declarations import ObjectRule
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
@@ -38,6 +44,7 @@ BUILT_IN = LintRules.of(
     *_CONTAINER_MODULES, limits, peers, roles, definitions, cluster_wide_policies
 )
 CONTAINER_RULES = BUILT_IN.containers
+_SET_RULES = [each.function for each in declared_in(limits, peers, scripts) if each.is_for_set]
 
 
 @dataclass(frozen=True)
@@ -70,8 +77,10 @@ def is_custom(obj: Object) -> bool:
 
 
 @dataclass
-class Outcome:
-    """``checked`` has the manifests that a rule was applied to, and ``unknown`` the rule, subject and reason for what
+class RuleResults:
+    """What the rules found in one set.
+
+    ``checked`` has the manifests that a rule was applied to, and ``unknown`` the rule, subject and reason for what
     could not be evaluated. ``without_parser`` has the manifests with shell scripts, if no parser is installed."""
 
     findings: list[LintFinding] = field(default_factory=list)
@@ -81,93 +90,137 @@ class Outcome:
 
 
 def mistakes_of(pod: Pod) -> Iterator[Finding]:
+    """Yields the findings of the rules for containers, for each container of a pod template."""
     rules = (*CONTAINER_RULES, *catalogue().containers)
-    return (
-        mistake for container in pod.containers for rule in rules for mistake in rule(container)
-    )
+    for container in pod.containers:
+        for rule in rules:
+            yield from rule(container)
 
 
 def _has_shell_script(pod: Pod) -> bool:
     return any(script.shell for container in pod.containers for script in container.scripts)
 
 
-def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
-    scope = Scope(
-        applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), [])
-    )
-    outcome = Outcome()
-    mistakes = list["Finding"]()
-    manifests = {id(manifest.data): manifest for manifest in applied.manifests}
-    for pod in scope.pods:
-        mistakes += mistakes_of(pod)
-        manifest = manifests[id(pod.owner)]
-        if any(container.scripts for container in pod.containers):
-            outcome.checked.append(manifest)
-        if _has_shell_script(pod) and not shell_syntax.has_parser():
-            outcome.without_parser.append(manifest)
-
-        for container in pod.containers:
-            for script in container.scripts:
-                if not script.commands and script.text.strip():
-                    reason = f"the linter cannot parse the shell script of its {script.role}"
-                    outcome.unknown.append(
-                        (scripts.MISSING_PROGRAM.id, _subject(manifest, container.name), reason)
-                    )
-
-    for entry in (BUILT_IN, *inputs.rules):
-        for (group, kind), rule in entry.objects.items():
-            for obj in scope.objects(group, kind):
-                manifest = manifests[id(obj)]
-                try:
-                    mistakes += rule(obj, scope)
-                except (AttributeError, LookupError, TypeError, ValueError):
-                    # No schema validates custom resources.
-                    outcome.unknown.append(
-                        (IGNORED.id, _subject(manifest), "a field has an unexpected type")
-                    )
-
-                if is_custom(obj):
-                    outcome.checked.append(manifest)
-
-    mistakes += _relations(applied, inputs, outcome)
-    mistakes += [*limits.refused_pods(applied, scope), *peers.service_ports(applied, scope)]
-    mistakes += [
-        *peers.separate_selectors(applied, scope),
-        *scripts.replaced_variables(applied, inputs.substituted),
-    ]
-    for config_map in scope.objects("", "ConfigMap"):
-        embedded = lint_config_map(config_map, scope)
-        if embedded is not None:
-            mistakes += embedded
-            outcome.checked.append(manifests[id(config_map)])
-
-    config_maps, in_text_files = text_files.lint_config_maps(scope.objects("", "ConfigMap"))
-    mistakes += in_text_files
-    outcome.checked += [manifests[id(config_map)] for config_map in config_maps]
-    outcome.checked += [manifests[id(source_of(mistake).obj)] for mistake in mistakes]
-    findings = (_finding(mistake, manifests[id(source_of(mistake).obj)]) for mistake in mistakes)
-    # several containers may run one script of a ConfigMap.
-    outcome.findings = list(dict.fromkeys(findings))
-    return outcome
+def run(applied: ManifestSet, inputs: Inputs) -> RuleResults:
+    """Applies every rule to one set of manifests."""
+    return _Run(applied, inputs).run()
 
 
-def _relations(applied: ManifestSet, inputs: Inputs, outcome: Outcome) -> list[Finding]:
-    rules = {
-        rule.id: rule
-        for entry in inputs.rules
-        for declared in entry.declarations
-        for rule in declared.rules
-    }
-    result = evaluation.Evaluation(rules)
-    evaluation.evaluate(applied, inputs.relations, inputs.counts, result)
-    checked = {id(obj) for obj in result.checked if is_custom(obj)}
-    outcome.checked += [manifest for manifest in applied.manifests if id(manifest.data) in checked]
-    for link in {
-        (link.kind, link.namespace, link.name): link for link in result.unresolved
-    }.values():
-        reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
-        outcome.unknown.append((evaluation.UNRESOLVED.id, _subject(link.source), reason))
-    return result.findings
+class _Run:
+    """Collects what the rules yield for one set. A rule reports a field of an object, and knows no file or line."""
+
+    def __init__(self, applied: ManifestSet, inputs: Inputs) -> None:
+        self._applied = applied
+        self._inputs = inputs
+        self._scope = Scope(
+            applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), [])
+        )
+        self._manifests = {id(manifest.data): manifest for manifest in applied.manifests}
+        self._mistakes: list[Finding] = []
+        self._results = RuleResults()
+
+    def run(self) -> RuleResults:
+        self._check_pods()
+        self._check_objects()
+        self._check_relations()
+        self._check_whole_set()
+        self._check_config_maps()
+
+        findings = []
+        for mistake in self._mistakes:
+            manifest = self._manifest_of(source_of(mistake).obj)
+            self._results.checked.append(manifest)
+            findings.append(_finding(mistake, manifest))
+
+        # Several containers may run one script of a ConfigMap.
+        self._results.findings = list(dict.fromkeys(findings))
+        return self._results
+
+    def _manifest_of(self, obj: Object) -> Manifest:
+        return self._manifests[id(obj)]
+
+    def _check_pods(self) -> None:
+        for pod in self._scope.pods:
+            self._mistakes += mistakes_of(pod)
+
+            manifest = self._manifest_of(pod.owner)
+            if any(container.scripts for container in pod.containers):
+                self._results.checked.append(manifest)
+            if _has_shell_script(pod) and not shell_syntax.has_parser():
+                self._results.without_parser.append(manifest)
+
+            for container in pod.containers:
+                self._note_unparsed_scripts(manifest, container)
+
+    def _note_unparsed_scripts(self, manifest: Manifest, container: Container) -> None:
+        for script in container.scripts:
+            if not script.commands and script.text.strip():
+                subject = _subject(manifest, container.name)
+                reason = f"the linter cannot parse the shell script of its {script.role}"
+                self._results.unknown.append((scripts.MISSING_PROGRAM.id, subject, reason))
+
+    def _check_objects(self) -> None:
+        for entry in (BUILT_IN, *self._inputs.rules):
+            for (group, kind), rule in entry.objects.items():
+                for obj in self._scope.objects(group, kind):
+                    self._check_object(obj, rule)
+
+    def _check_object(self, obj: Object, rule: ObjectRule) -> None:
+        manifest = self._manifest_of(obj)
+        try:
+            self._mistakes += rule(obj, self._scope)
+        except (AttributeError, LookupError, TypeError, ValueError):
+            # No schema validates custom resources.
+            reason = "a field has an unexpected type"
+            self._results.unknown.append((IGNORED.id, _subject(manifest), reason))
+
+        if is_custom(obj):
+            self._results.checked.append(manifest)
+
+    def _check_relations(self) -> None:
+        """Applies the ``relations.yaml`` of Kubernetes and of the systems."""
+        inputs = self._inputs
+        result = evaluation.Evaluation(_rules_by_id(inputs.rules))
+        evaluation.evaluate(self._applied, inputs.relations, inputs.counts, result)
+        self._mistakes += result.findings
+
+        checked = {id(obj) for obj in result.checked if is_custom(obj)}
+        for manifest in self._applied.manifests:
+            if id(manifest.data) in checked:
+                self._results.checked.append(manifest)
+
+        one_per_target = {
+            (link.kind, link.namespace, link.name): link for link in result.unresolved
+        }
+        for link in one_per_target.values():
+            reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
+            self._results.unknown.append((evaluation.UNRESOLVED.id, _subject(link.source), reason))
+
+    def _check_whole_set(self) -> None:
+        whole_set = WholeSet(self._applied, self._scope, self._inputs.substituted)
+        for rule in _SET_RULES:
+            self._mistakes += rule(whole_set)
+
+    def _check_config_maps(self) -> None:
+        """Lints the configuration files in ConfigMaps: first those in YAML, then the others."""
+        config_maps = self._scope.objects("", "ConfigMap")
+        for config_map in config_maps:
+            mistakes = lint_config_map(config_map, self._scope)
+            if mistakes is not None:
+                self._mistakes += mistakes
+                self._results.checked.append(self._manifest_of(config_map))
+
+        checked, in_text_files = text_files.lint_config_maps(config_maps)
+        self._mistakes += in_text_files
+        self._results.checked += [self._manifest_of(config_map) for config_map in checked]
+
+
+def _rules_by_id(entries: Sequence[LintRules]) -> dict[str, Rule]:
+    rules = {}
+    for entry in entries:
+        for declaration in entry.declarations:
+            rules.update({rule.id: rule for rule in declaration.rules})
+    return rules
 
 
 def _subject(manifest: Manifest, container: str = "") -> str:
@@ -177,7 +230,7 @@ def _subject(manifest: Manifest, container: str = "") -> str:
 
 
 def _finding(mistake: Finding, manifest: Manifest) -> LintFinding:
-    """In a literal block, the finding has the line within the text."""
+    """Places a rule's finding in its file. In a literal block, it gets the line within the text."""
     location = source_of(mistake)
     node = location.find(manifest.root)
     line, column = node.key_place

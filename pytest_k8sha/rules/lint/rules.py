@@ -48,24 +48,38 @@ NEED_A_CLUSTER = {
 def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
     """Yields the check id and the result for each rule and subject."""
     for spec in installed_checks().values():
-        with suppress(NotEvaluated):  # there is no subject
-            yield from (
-                (spec.id, result)
-                for result in (spec.on_manifests(applied) if spec.on_manifests else ())
-            )
+        if not spec.on_manifests:
+            continue
 
-    custom = grouped(
-        ((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data)
-    )
-    functions = functions_for(custom) if custom else []
-    for system in systems() if custom else ():
-        if system.built_in and not any(name.startswith(f"{system.package}.") for name in functions):
-            continue  # importing the checks of all systems takes longer than linting most folders
+        with suppress(NotEvaluated):  # there is no subject
+            for result in spec.on_manifests(applied):
+                yield spec.id, result
+
+    yield from _judge_custom_resources(applied)
+
+
+def _judge_custom_resources(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
+    """Applies the checks that the systems declare for one kind of custom resource."""
+    custom = [manifest for manifest in applied.manifests if is_custom(manifest.data)]
+    if not custom:
+        return
+
+    by_kind = grouped(((m.data["apiVersion"], m.kind), m.data) for m in custom)
+    needed = functions_for(by_kind)
+    for system in systems():
+        # Importing the checks of all systems takes longer than linting most folders.
+        if system.built_in and not any(name.startswith(f"{system.package}.") for name in needed):
+            continue
+
         for function in CHECKS.provided_by(system):
             rule = resource_rule_of(function)
-            if rule and (declared := spec_of(function)):
-                for obj in custom.get((rule.api_version, rule.kind), ()):
-                    yield from ((declared.id, result) for result in rule.evaluate(obj))
+            spec = spec_of(function)
+            if not rule or not spec:
+                continue
+
+            for obj in by_kind.get((rule.api_version, rule.kind), ()):
+                for result in rule.evaluate(obj):
+                    yield spec.id, result
 
 
 @cache

@@ -37,26 +37,27 @@ def without_values(findings: list[LintFinding], root: Node) -> list[LintFinding]
 def not_encoded(path: str, root: Node, rule: Rule) -> list[LintFinding]:
     """Returns a finding for each value under ``data`` that has a character that base64 does not use. A variable, a
     template and a placeholder of the Argo CD Vault plugin are replaced before the Secret is applied."""
-    data = root.get("data")
-    annotations = root.get("metadata", "annotations")
-    if data is None or (
-        annotations and any(name.startswith("avp.") for name in annotations.entries)
-    ):
+    if any(name.startswith("avp.") for name in root.entries_at("metadata", "annotations")):
         return []
 
     message = "it is not base64, so the API server rejects the Secret"
     remedy = "encode the value in base64, or put it under stringData"
-    encoded = (node for node in data.entries.values() if isinstance(node.value, str))
-    invalid = (
-        node
-        for node in encoded
-        if _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value)
-    )
-    fields = ((*node.key_place, rule, rule.severity, node.field) for node in invalid)
-    return [
-        without_key(LintFinding(path, *field, message, remedy, code="not-base64"))
-        for field in fields
-    ]
+    findings = []
+    for node in root.entries_at("data").values():
+        value = node.value
+        if isinstance(value, str) and _NOT_BASE64.search(value) and not _REPLACED.search(value):
+            finding = LintFinding(
+                path,
+                *node.key_place,
+                rule,
+                rule.severity,
+                node.field,
+                message,
+                remedy,
+                code="not-base64",
+            )
+            findings.append(without_key(finding))
+    return findings
 
 
 def without_key(finding: LintFinding) -> LintFinding:

@@ -11,7 +11,10 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 @dataclass(frozen=True)
 class ReleaseKind:
-    """A custom resource that deploys manifests from a chart or a repository, which the linter does not render."""
+    """A custom resource that deploys manifests from a chart or a repository, which the linter does not render::
+
+    ReleaseKind("deploy.example.com", "Release")
+    """
 
     api_group: str
     kind: str

@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 @dataclass(kw_only=True, eq=False)
 class LintSupport:
     """The resources and files of a system, for ``k8sha lint``. Each field is a list, or a `Lazy.part` that names one,
-    which the linter imports only if its input needs that field."""
+    which the linter imports only if its input needs that field::
+
+        LintSupport(passive_resources=[PassiveResources(api_groups=("cache.example.com",))])
+    """
 
     passive_resources: Sequence[PassiveResources] | Lazy = ()
     release_kinds: Sequence[ReleaseKind] | Lazy = ()

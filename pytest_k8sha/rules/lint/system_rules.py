@@ -42,7 +42,10 @@ class Server:
 
 @dataclass(frozen=True, kw_only=True)
 class Image:
-    """A well-known image. It has none of the `LintRules.programs` of any system, except for ``programs``."""
+    """A well-known image. It has none of the `LintRules.programs` of any system, except for ``programs``::
+
+    Image(repositories=("example/cache",), programs=("cache-cli",), variables="CACHE_.*")
+    """
 
     repositories: tuple[str, ...]
     programs: tuple[str, ...] = ()
@@ -72,7 +75,12 @@ class Dump:
 
 @dataclass(frozen=True, kw_only=True)
 class LintRules:
-    """The rules and images that a system adds to ``k8sha lint``. Create it with `of`."""
+    """The rules and images that a system adds to ``k8sha lint``. Create it with `of`, below the functions that
+    `lint_rule` declares::
+
+        cache = Image(repositories=("example/cache",), programs=("cache-cli",))
+        LINT_RULES = [LintRules.of(__name__, images=[cache], programs=("cache-cli",))]
+    """
 
     programs: tuple[str, ...] = ()
     """Its programs, which the well-known images of other systems do not have."""
@@ -91,23 +99,25 @@ class LintRules:
         """Collects the functions that `lint_rule` declares in modules, such as ``__name__``. ``images`` must have each
         repository that they name."""
         declared = declared_in(*sources)
-        described = {*ALL_IMAGES, *(name for image in images for name in image.repositories)}
-        missing = {name for declaration in declared for name in declaration.images} - described
+
+        described = set(ALL_IMAGES)
+        for image in images:
+            described.update(image.repositories)
+        named = {name for declaration in declared for name in declaration.images}
+        missing = named - described
         if missing:
             raise UsageError(
                 "a lint rule names a repository that no Image describes", value=min(missing)
             )
 
-        def with_rules(image: Image) -> Image:
-            rules = (
-                d.function for d in declared if not set(d.images).isdisjoint(image.repositories)
-            )
-            return replace(image, rules=(*image.rules, *rules))
+        with_rules = []
+        for image in images:
+            repositories = set(image.repositories)
+            rules = [each.function for each in declared if repositories.intersection(each.images)]
+            with_rules.append(replace(image, rules=(*image.rules, *rules)))
 
         objects = combined(by_kind(*sources))
-        return LintRules(
-            images=tuple(map(with_rules, images)), objects=objects, declarations=declared, **fields
-        )
+        return LintRules(images=tuple(with_rules), objects=objects, declarations=declared, **fields)
 
     @property
     def containers(self) -> list[Callable[[Container], Iterable[Finding]]]:
@@ -132,12 +142,15 @@ def terms_of(system: System) -> list[str]:
 def rules_for(texts: Iterable[str]) -> list[LintRules]:
     """Returns the rules that may apply to the texts. Importing all of them takes longer than linting a small file, so a
     system with terms is left out unless a text contains one. Such a system can have only `LintRules.objects`."""
-    missing = {term for system in systems() for term in terms_of(system)}
+    unseen = {term for system in systems() for term in terms_of(system)}
     for text in map(str.lower, texts):
-        missing = {term for term in missing if term not in text}
-    return LINT_RULES.of(
-        s for s in systems() if not terms_of(s) or not missing.issuperset(terms_of(s))
-    )
+        unseen = {term for term in unseen if term not in text}
+
+    def may_apply(system: System) -> bool:
+        terms = terms_of(system)
+        return not terms or not unseen.issuperset(terms)
+
+    return LINT_RULES.of(system for system in systems() if may_apply(system))
 
 
 def base_lacks(container: Container, *, alpine_has_bash: bool = False) -> dict[str, str]:
@@ -173,14 +186,23 @@ class Catalogue:
 
 @cache
 def catalogue() -> Catalogue:
-    entries = [_BASE, *rules_for(())]
-    return Catalogue(
-        frozenset(program for entry in entries for program in (*entry.programs, *entry.uploads)),
-        frozenset(program for entry in entries for program in entry.uploads),
-        {name: image for entry in entries for image in entry.images for name in image.repositories},
-        {program: dump for entry in entries for dump in entry.dumps for program in dump.programs},
-        [rule for entry in entries for rule in entry.containers],
-    )
+    """Returns what the systems say about programs and images. A system with ``lint_terms.txt`` has no part in it."""
+    programs: set[str] = set()
+    uploads: set[str] = set()
+    images: dict[str, Image] = {}
+    dumps: dict[str, Dump] = {}
+    container_rules = []
+
+    for entry in (_BASE, *rules_for(())):
+        programs.update(entry.programs, entry.uploads)
+        uploads.update(entry.uploads)
+        container_rules += entry.containers
+        for image in entry.images:
+            images.update(dict.fromkeys(image.repositories, image))
+        for dump in entry.dumps:
+            dumps.update(dict.fromkeys(dump.programs, dump))
+
+    return Catalogue(frozenset(programs), frozenset(uploads), images, dumps, container_rules)
 
 
 def image_of(container: Container) -> Image | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
@@ -57,13 +57,15 @@ def _of_kind(applied: ManifestSet, group: str, *kinds: str) -> list[Manifest]:
 
 
 def _roles(applied: ManifestSet) -> Roles:
-    built_in: list[Object] = [
-        {"metadata": {"name": name}, "rules": [rule]} for name, rule in BUILT_IN.items()
-    ]
-    built_in += [{"metadata": {"name": name}} for name in grants.DEFAULT_BINDINGS]
-    roles, cluster_roles = (
-        [m.data for m in _of_kind(applied, RBAC, kind)] for kind in ("Role", "ClusterRole")
-    )
+    """Returns the roles of the manifests, with the ClusterRoles that every cluster has."""
+    built_in: list[Object] = []
+    for name, rule in BUILT_IN.items():
+        built_in.append({"metadata": {"name": name}, "rules": [rule]})
+    for name in grants.DEFAULT_BINDINGS:
+        built_in.append({"metadata": {"name": name}})
+
+    roles = [manifest.data for manifest in _of_kind(applied, RBAC, "Role")]
+    cluster_roles = [manifest.data for manifest in _of_kind(applied, RBAC, "ClusterRole")]
     return Roles(roles, [*built_in, *cluster_roles])
 
 
@@ -152,23 +154,27 @@ def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:
 
 def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
     """Whether a Role of the namespace lets the service account of one of its workloads create pods."""
-    roles = (role for role in applied.of_kind("Role") if role.namespace == namespace)
-    rules = ((role.name, Rule.of(rule)) for role in roles for rule in role.data.get("rules") or [])
-    creators = {name for name, rule in rules if rule.matches(Pair("create", "", "pods"))}
-    bindings = (
-        binding.data for binding in applied.of_kind("RoleBinding") if binding.namespace == namespace
-    )
-    subjects = (
-        s
-        for b in bindings
-        if value_at(b, "roleRef.name") in creators
-        for s in b.get("subjects") or []
-    )
-    accounts = {entry.get("name") for entry in subjects if entry.get("kind") == "ServiceAccount"}
+    roles = set()
+    for role in applied.of_kind("Role"):
+        if role.namespace == namespace and _allows_creating_pods(role.data):
+            roles.add(role.name)
+
+    accounts = set()
+    for binding in applied.of_kind("RoleBinding"):
+        if binding.namespace != namespace or value_at(binding.data, "roleRef.name") not in roles:
+            continue
+        for entry in binding.data.get("subjects") or []:
+            if entry.get("kind") == "ServiceAccount":
+                accounts.add(entry.get("name"))
+
     workloads = applied.inventory.indexes.workloads[namespace]
-    return any(
-        value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads
-    )
+    path = "spec.template.spec.serviceAccountName"
+    return any(value_at(workload.obj, path) in accounts for workload in workloads)
+
+
+def _allows_creating_pods(role: Object) -> bool:
+    create_pods = Pair("create", "", "pods")
+    return any(Rule.of(rule).matches(create_pods) for rule in role.get("rules") or [])
 
 
 def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
@@ -256,36 +262,48 @@ def _operations(obj: Object, rule: AdmissionRule, field: str) -> Finding:
 def quotas(applied: ManifestSet) -> Iterator[Finding]:
     """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
     manifests = _of_kind(applied, "", "ResourceQuota")
-    for namespace, written in grouped(
-        (m.namespace, resource_limits.quota_of(m.data)) for m in manifests
-    ).items():
-        if all(
-            quota.classes and all(name.startswith("system-") for name in quota.classes)
-            for quota in written
-        ):
+    by_namespace = grouped((m.namespace, resource_limits.quota_of(m.data)) for m in manifests)
+    for namespace, written in by_namespace.items():
+        if all(_is_for_system_pods(quota.classes) for quota in written):
             continue  # not a tenant: some clusters require this quota for an add-on's critical pods
-
-        if all(
-            name.startswith("count/") and "." in name
-            for quota in written
-            for name in quota.hard or [""]
-        ):
+        if all(_counts_only_other_groups(quota.hard) for quota in written):
             continue  # it comes with an add-on, and limits only the number of its objects
 
-        results = resource_limits.bounded(namespace, written)
-        unbounded = {
-            result.subject.partition(": ")[2]: result.seen
-            for result in results
-            if not result.is_passed
-        }
-        reasons = grouped((reason, name) for name, reason in unbounded.items())
+        unbounded = {}
+        for result in resource_limits.bounded(namespace, written):
+            if not result.is_passed:
+                resource = result.subject.partition(": ")[2]
+                unbounded[resource] = result.seen
+
         indexes = applied.inventory.indexes
         pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
-        ref = ObjectRef("ResourceQuota", written[0].name, namespace)
-        code = "unbounded-resources"
-        text = (
-            "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items())
-            or "all are limited"
+        yield Finding.that(
+            not unbounded,
+            ObjectRef("ResourceQuota", written[0].name, namespace),
+            _describe_unbounded(unbounded),
+            remedy=QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded),
+            field="spec.hard",
+            code="unbounded-resources",
         )
-        remedy = QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded)
-        yield Finding.that(not unbounded, ref, text, remedy=remedy, field="spec.hard", code=code)
+
+
+def _is_for_system_pods(priority_classes: Collection[str] | None) -> bool:
+    if not priority_classes:
+        return False
+    return all(name.startswith("system-") for name in priority_classes)
+
+
+def _counts_only_other_groups(resources: Collection[str]) -> bool:
+    """Whether a quota limits only numbers of objects outside the core group, such as ``count/caches.example.com``."""
+    if not resources:
+        return False
+    return all(name.startswith("count/") and "." in name for name in resources)
+
+
+def _describe_unbounded(reasons: dict[str, str]) -> str:
+    """Lists the resources that are not limited, with those that have the same reason together."""
+    if not reasons:
+        return "all are limited"
+
+    by_reason = grouped((reason, resource) for resource, reason in reasons.items())
+    return "; ".join(f"{', '.join(names)}: {reason}" for reason, names in by_reason.items())

@@ -42,7 +42,16 @@ class TextFile:
 
 @dataclass(frozen=True, kw_only=True)
 class TextFormat:
-    """The configuration file of a ``program``. ``names`` matches the file names that only it uses."""
+    """The configuration file of a ``program`` that is not YAML. ``names`` matches the file names that only it uses::
+
+    CONF = TextFormat(program="cache", names=re.compile("cache[.]conf"), content=re.compile("(?m)^cache-size "))
+
+    @lint_rule(NO_LIMIT, files=CONF)
+    def limits(files):
+        for file in files:
+            if "cache-size " not in file.text:
+                yield NO_LIMIT.failed("no-limit", file.at_line(0), "it sets no cache-size")
+    """
 
     program: str
     names: re.Pattern[str]
@@ -168,32 +177,37 @@ def unchecked_in(
     config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMATS
 ) -> dict[str, str]:
     """Returns the keys with a configuration file that the rules do not check, each with the reason."""
-    files = (
-        TextFile(str(key), text)
-        for key, text in (config_map.get("data") or {}).items()
-        if isinstance(text, str)
-    )
-    return {
-        f.name: reason
-        for f in files
-        if _format_of(f, formats) and (reason := why_unchecked(f, formats))
-    }
+    reasons = {}
+    for _, file in _files_in(config_map, formats):
+        reason = why_unchecked(file, formats)
+        if reason:
+            reasons[file.name] = reason
+    return reasons
+
+
+def _files_in(config_map: Object, formats: Iterable[TextFormat]) -> Iterator[tuple[str, TextFile]]:
+    """Yields the keys of a ConfigMap that hold a file in one of the formats, each with that file."""
+    for key, text in (config_map.get("data") or {}).items():
+        if isinstance(text, str):
+            file = TextFile(str(key), text)
+            if _format_of(file, formats):
+                yield key, file
 
 
 def lint_config_maps(
     config_maps: Iterable[Object], formats: Iterable[TextFormat] = TEXT_FORMATS
 ) -> tuple[list[Object], list[Finding]]:
     """Returns the ConfigMaps that hold such a file that was checked, and the mistakes in them."""
-    locations = {
-        file: FieldPath(config_map, ("data", key))
-        for config_map in config_maps
-        for key, text in (config_map.get("data") or {}).items()
-        if isinstance(text, str)
-        and _format_of(file := TextFile(str(key), text), formats)
-        and not file.is_template
-    }
-    sources = ((finding, source_of(finding)) for finding in mistakes_in(locations))
-    mistakes = [moved(finding, locations[at.file].at_line(at.line or 0)) for finding, at in sources]
-    return [
-        location.obj for file, location in locations.items() if not why_unchecked(file, formats)
-    ], mistakes
+    locations = {}
+    for config_map in config_maps:
+        for key, file in _files_in(config_map, formats):
+            if not file.is_template:
+                locations[file] = FieldPath(config_map, ("data", key))
+
+    mistakes = []
+    for finding in mistakes_in(locations):
+        at = source_of(finding)
+        mistakes.append(moved(finding, locations[at.file].at_line(at.line or 0)))
+
+    checked = [at.obj for file, at in locations.items() if not why_unchecked(file, formats)]
+    return checked, mistakes

@@ -226,44 +226,62 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
     """Returns the charts and kustomizations that the files belong to. An ``explicit`` file, which the user named, is
     linted by itself unless it is part of a chart or is a kustomization."""
     result = Unrendered()
-    folders = sorted({folder for file in files for folder in file.parents})
-    packages = [package for folder in folders for package in Package.of(folder)]
-    in_charts = {
-        path for package in packages if package.file.name == CHART for path in package.inputs
-    }
-    real = {file: real_path(file) for file in files} if packages else {}
-    candidates = {
-        path
-        for file, path in real.items()
-        if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts
-    }
-    _mark_dependencies([package for package in packages if package.file.name == CHART])
-    included: set[Path] = set()
-    for package in sorted(
-        packages, key=lambda package: (package.is_component, -len(package.inputs))
-    ):
-        if package.inputs & candidates and real_path(package.file) not in included:
-            included |= package.inputs
-            if package.is_component:
-                reason = (
-                    "a library chart"
-                    if package.file.name == CHART
-                    else "not included by any of the others"
-                )
-                result.skipped.append(not_checked(package, reason))
-            else:
-                result.roots.append(package)
+    packages = _packages_above(files)
+    if not packages:
+        return result
 
-    for file, path in real.items():
-        text = text_of(file) if path in in_charts and "templates" not in path.parts else ""
-        if KIND.search(text) and re.search(r"(?m)^apiVersion:", text):
-            result.skipped.append(
-                Skipped("file", str(file), "in a chart, but not among its templates", str(file))
-            )
+    charts = [package for package in packages if package.file.name == CHART]
+    in_charts = {path for chart in charts for path in chart.inputs}
+    _mark_dependencies(charts)
+
+    real_paths = {file: real_path(file) for file in files}
+    candidates = set()
+    for file, path in real_paths.items():
+        if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts:
+            candidates.add(path)
+
+    included = _add_outermost(result, packages, candidates)
+    for file, path in real_paths.items():
+        if path in included and path in candidates:
+            result.files.add(file)
+        if path in in_charts and "templates" not in path.parts and _is_manifest(text_of(file)):
+            reason = "in a chart, but not among its templates"
+            result.skipped.append(Skipped("file", str(file), reason, str(file)))
+    return result
+
+
+def _packages_above(files: Collection[Path]) -> list[Package]:
+    """Returns the charts and kustomizations in the folders of the files, and in all folders above them."""
+    folders = {folder for file in files for folder in file.parents}
+    packages: list[Package] = []
+    for folder in sorted(folders):
+        packages += Package.of(folder)
+    return packages
+
+
+def _add_outermost(result: Unrendered, packages: list[Package], files: set[Path]) -> set[Path]:
+    """Adds the packages that have one of the files, and that no other includes. Returns all of their inputs."""
+    # A package has more inputs than any that it includes, so it comes first.
+    ordered = sorted(packages, key=lambda package: (package.is_component, -len(package.inputs)))
+    included: set[Path] = set()
+    for package in ordered:
+        if package.inputs.isdisjoint(files) or real_path(package.file) in included:
+            continue
+
+        included |= package.inputs
+        if not package.is_component:
+            result.roots.append(package)
+        elif package.file.name == CHART:
+            result.skipped.append(not_checked(package, "a library chart"))
+        else:
+            result.skipped.append(not_checked(package, "not included by any of the others"))
 
     result.roots.sort(key=lambda package: package.file)
-    result.files = {file for file, path in real.items() if path in included and path in candidates}
-    return result
+    return included
+
+
+def _is_manifest(text: str) -> bool:
+    return bool(KIND.search(text) and re.search(r"(?m)^apiVersion:", text))
 
 
 def _mark_dependencies(charts: list[Package]) -> None:

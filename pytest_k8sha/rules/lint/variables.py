@@ -17,7 +17,21 @@ _PARTS = re.compile(r"\$(\{)?(\w{1,80})(?:(:=|:-|=)([^{}$]*))?")
 _VARIABLE = re.compile(r"\$[{\w]")
 
 PLACEHOLDER = re.compile(r"\$|\{\{|<path:|^ref\+|RELEASE-NAME|__[A-Z]\w*__|#\{")
-"""Matches a string that a tool replaces before the object is applied."""
+"""Matches a string that a tool replaces before the object is applied, anywhere in a value. A rule does not judge such a
+value at all, so this pattern has only the syntax of known tools."""
+
+_LIKELY_PLACEHOLDER = re.compile(
+    r"(\S+: +)?[^\s,]*?(<[\w -]+>|\$[{(]?[A-Za-z_]{2}|\{\{|__\w+__|%\w+%|\.\.\."
+    # Not a key, EXCHANGE, or a CronJob's policy.
+    r"|(?<![A-Z])(?<!Policy: )(REPLACE|CHANGE|YOUR)(?![\w.-]*: ))"
+)
+"""Also matches what a person is meant to replace, such as ``<your name>``. It is applied only to a value that is
+already reported: the finding stays, but does not fail a gate."""
+
+
+def has_likely_placeholder(line: str, column: int) -> bool:
+    """Whether the field or value at a column of a line, counted from 1, looks like a placeholder."""
+    return bool(_LIKELY_PLACEHOLDER.match(line, column - 1, column + 200))
 
 
 @dataclass

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.lint.charts import chart_files, placeholders, schemas
 from pytest_k8sha.rules.lint.charts.chart_files import Files, UnreadableChartError
-from pytest_k8sha.rules.lint.outcomes import Outcome, Status
+from pytest_k8sha.rules.lint.render_result import RenderResult, Status
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
 from pytest_k8sha.rules.lint.unrendered import CHART, may_be_added_later
 
@@ -51,7 +51,7 @@ class Chart:
     has_other_values: bool = False
     """Whether a parent chart or a variable may give it values that are not in ``values``."""
 
-    def render(self) -> Outcome:
+    def render(self) -> RenderResult:
         """Raises `NoResultError` if helm does not work."""
         missing_files = [
             name
@@ -66,31 +66,33 @@ class Chart:
         except UnreadableChartError:
             done = self.helm(self.folder, self.values, False)  # noqa: FBT003
             if done.code:
-                return Outcome(
+                return RenderResult(
                     Status.UNDECIDED, "helm does not render it, and its files cannot be copied"
                 )
-            return Outcome(Status.RENDERED, text=done.stdout)
+            return RenderResult(Status.RENDERED, text=done.stdout)
 
-    def _without_values_file(self, name: str) -> Outcome:
+    def _without_values_file(self, name: str) -> RenderResult:
         # From the root of the repository, a URL, or a pattern.
         is_elsewhere = re.search(r"^/|[:*]", name)
         if is_elsewhere or may_be_added_later(self.folder / name):
-            return Outcome(Status.NOT_CHECKED, "its release has values that are not in the files")
-        return Outcome(Status.REFUSED, f"the values file {name} does not exist")
+            return RenderResult(
+                Status.NOT_CHECKED, "its release has values that are not in the files"
+            )
+        return RenderResult(Status.REFUSED, f"the values file {name} does not exist")
 
-    def _render(self, files: Files) -> Outcome:
+    def _render(self, files: Files) -> RenderResult:
         if not schemas.is_json(files):
-            return Outcome(Status.REFUSED, f"{schemas.SCHEMA} is not JSON")
+            return RenderResult(Status.REFUSED, f"{schemas.SCHEMA} is not JSON")
 
         done = self.helm(self.folder, self.values, schemas.are_local(files))
         if not done.code:
-            return Outcome(Status.RENDERED, text=done.stdout)
+            return RenderResult(Status.RENDERED, text=done.stdout)
         if _GENERATED_CHART.search(chart_files.text(files, PurePosixPath(CHART))):
-            return Outcome(Status.UNDECIDED, f"its {CHART} has a placeholder")
+            return RenderResult(Status.UNDECIDED, f"its {CHART} has a placeholder")
 
         missing = chart_files.add_dependencies(files, self.folder)
         if missing.local:
-            return Outcome(
+            return RenderResult(
                 Status.REFUSED, f"a local dependency does not exist: {listed(missing.local)}"
             )
 
@@ -100,13 +102,13 @@ class Chart:
         if parsed.code:
             return self._refused(f"helm cannot parse its {CHART}, its values or a template", parsed)
         if missing.remote:
-            return Outcome(Status.NOT_CHECKED, "a dependency is not in charts/")
+            return RenderResult(Status.NOT_CHECKED, "a dependency is not in charts/")
         if self._violates_schema(files):
-            return Outcome(Status.REFUSED, f"its values do not match {schemas.SCHEMA}")
+            return RenderResult(Status.REFUSED, f"its values do not match {schemas.SCHEMA}")
 
         done = self._copy(files)
         if not done.code:
-            return Outcome(Status.RENDERED, text=done.stdout)
+            return RenderResult(Status.RENDERED, text=done.stdout)
         if self.is_deployed:
             return self._failure_of_release(files, done)
 
@@ -125,35 +127,35 @@ class Chart:
         lenient = chart_files.only_parsed(schemas.with_optional_values(files))
         return bool(self._copy(lenient, placeholders.set_to(None, empty), validate=True).code)
 
-    def _with_example_values(self, files: Files) -> Outcome | None:
+    def _with_example_values(self, files: Files) -> RenderResult | None:
         examples = [file for pattern in _EXAMPLES for file in sorted(self.folder.glob(pattern))]
         for example in examples[:MAX_EXAMPLES]:
             done = self._copy(files, str(example.relative_to(self.folder)))
             if not done.code:
-                return Outcome(Status.RENDERED, text=done.stdout)
+                return RenderResult(Status.RENDERED, text=done.stdout)
         return None
 
-    def _failure_of_release(self, files: Files, failure: Completed) -> Outcome:
+    def _failure_of_release(self, files: Files, failure: Completed) -> RenderResult:
         """A release must give each required value, but its chart may ask the cluster for an API or an object."""
         templates = "".join(self._failing_templates(files, failure))
         if self.has_other_values or _reads_objects(templates):
-            return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+            return RenderResult(Status.UNDECIDED, _MAY_NEED_VALUE)
 
         if ".Capabilities" in templates:
-            lenient = self._copy(placeholders.without_demands(files))
+            lenient = self._copy(placeholders.without_requirements(files))
             if not _is_same_error(failure, lenient):
-                return Outcome(
+                return RenderResult(
                     Status.UNDECIDED,
                     "helm does not render it, and it may need an API of the cluster",
                 )
 
         return self._refused("helm does not render it with the values of its release", failure)
 
-    def _failure_with_defaults(self, files: Files, failure: Completed) -> Outcome:
-        lenient = placeholders.without_demands(files)
+    def _failure_with_defaults(self, files: Files, failure: Completed) -> RenderResult:
+        lenient = placeholders.without_requirements(files)
         with_placeholders = self._copy(lenient)
         if not with_placeholders.code:
-            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+            return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
         # A chart also asks for a value by declaring it empty, such as the tag in `image: web:{{ .Values.tag }}`.
         defaults = chart_files.default_values(files)
@@ -163,7 +165,7 @@ class Chart:
             empty
             and not self._copy(lenient, placeholders.set_to(placeholders.PLACEHOLDER, empty)).code
         ):
-            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+            return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
         lacks_values = (
             self.has_other_values
@@ -171,41 +173,48 @@ class Chart:
             or self._schema_lacks_values(files)
         )
         if lacks_values or _reads_objects("".join(templates)):
-            return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+            return RenderResult(Status.UNDECIDED, _MAY_NEED_VALUE)
         if _is_same_error(failure, with_placeholders):
             return self._refused("helm does not render it with its default values", failure)
 
-        return self._failure_after_demand(files, with_placeholders)
+        return self._failure_with_placeholders(files, with_placeholders)
 
-    def _failure_after_demand(self, files: Files, failure: Completed) -> Outcome:
-        """Judges a chart that demands a value, and fails with a placeholder too. That may be of the wrong type."""
-        without_placeholders = self._copy(placeholders.without_demands(files, placeholder=False))
+    def _failure_with_placeholders(self, files: Files, failure: Completed) -> RenderResult:
+        """Judges a chart that requires a value, and fails with a placeholder too.
+
+        The placeholder may be of the wrong type. So the chart counts as broken only if it fails in the same way
+        without one, at lines of its own that use no required value.
+        """
+        without_placeholders = self._copy(
+            placeholders.without_requirements(files, placeholder=False)
+        )
         if not without_placeholders.code:
-            return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
+            return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
-        with_fail = self._copy(placeholders.without_demands(files, keep_fail=True))
+        with_fail = self._copy(placeholders.without_requirements(files, keep_fail=True))
         is_constant = _is_same_error(failure, without_placeholders) and _is_same_error(
             failure, with_fail
         )
-
-        templates = [
-            chart_files.text(files, path) for path in files if chart_files.is_template(files, path)
-        ]
-        required = {path[0] for path in placeholders.required_values(templates)}
-        used = {
-            path[0]
-            for path in placeholders.values_in("\n".join(self._failing_lines(files, failure)))
-        }
         is_in_subchart = any(path.parts[0] == "charts" for path, _ in _positions(failure))
-        if is_constant and required.isdisjoint(used) and not is_in_subchart:
-            return self._refused(
-                "helm does not render it, even if its required values are given", failure
-            )
+        if not is_constant or is_in_subchart or self._fails_at_required_value(files, failure):
+            return RenderResult(Status.UNDECIDED, _MAY_NEED_VALUE)
 
-        return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
+        return self._refused(
+            "helm does not render it, even if its required values are given", failure
+        )
+
+    def _fails_at_required_value(self, files: Files, failure: Completed) -> bool:
+        """Whether the lines that an error names use a top-level value of which some part is required."""
+        paths = [path for path in files if chart_files.is_template(files, path)]
+        templates = [chart_files.text(files, path) for path in paths]
+        required = {value[0] for value in placeholders.required_values(templates)}
+
+        failing_text = "\n".join(self._failing_lines(files, failure))
+        used = {value[0] for value in placeholders.values_in(failing_text)}
+        return not required.isdisjoint(used)
 
     def _schema_lacks_values(self, files: Files) -> bool:
-        """Whether the schema demands a value that has no default."""
+        """Whether the schema requires a value that has no default."""
         return schemas.are_local(files) and bool(
             self._copy(chart_files.only_parsed(files), validate=True).code
         )
@@ -219,12 +228,12 @@ class Chart:
         chart_files.write(files, folder)
         return self.helm(folder, [*self.values, *values], validate)
 
-    def _refused(self, reason: str, failure: Completed) -> Outcome:
+    def _refused(self, reason: str, failure: Completed) -> RenderResult:
         for path, line in _positions(failure):
             file = self.folder / path.with_name(path.name.removeprefix("_unused_"))
             if _is_file(file):
-                return Outcome(Status.REFUSED, reason, position=(file, line or 1))
-        return Outcome(Status.REFUSED, reason)
+                return RenderResult(Status.REFUSED, reason, position=(file, line or 1))
+        return RenderResult(Status.REFUSED, reason)
 
     @staticmethod
     def _failing_templates(files: Files, failure: Completed) -> list[str]:

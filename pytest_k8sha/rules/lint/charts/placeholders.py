@@ -20,7 +20,9 @@ _CONDITION = re.compile(r"\{\{-?\s*(?:if|else|with|range)\b")
 _VALUE = re.compile(r"\.Values((?:\.\w+)+)")
 
 
-def without_demands(files: Files, *, placeholder: bool = True, keep_fail: bool = False) -> Files:
+def without_requirements(
+    files: Files, *, placeholder: bool = True, keep_fail: bool = False
+) -> Files:
     """Returns a chart in which ``required`` and ``fail`` do not stop helm. For a missing value, ``required`` returns a
     ``placeholder``, or else nothing."""
 

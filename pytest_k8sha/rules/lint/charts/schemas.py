@@ -15,7 +15,7 @@ _REFERENCES = {"$ref", "$dynamicRef", "$recursiveRef"}
 _BUILT_IN_DRAFT = re.compile(
     r"https?://json-schema\.org/(draft-0[467]/|draft/(2019-09|2020-12)/)?schema#?"
 )
-_DEMAND_A_VALUE = {
+_REQUIRE_A_VALUE = {
     "required",
     "minProperties",
     "dependencies",
@@ -79,6 +79,6 @@ def _optional(schema: Any) -> Any:
             result[keyword] = {name: _optional(member) for name, member in value.items()}
         elif keyword in _LITERALS:
             result[keyword] = value
-        elif keyword not in _DEMAND_A_VALUE:
+        elif keyword not in _REQUIRE_A_VALUE:
             result[keyword] = _optional(value)
     return result

@@ -1,4 +1,7 @@
-"""Rules for scripts that dump a database: a failure must fail the job, and the dump must be complete and kept."""
+"""Rules for scripts that dump a database: a failure must fail the job, and the dump must be complete and kept.
+
+`shell` describes how the rules see a script.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from pytest_k8sha.rules.lint.system_rules import Dump, catalogue
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Container, Script
+    from pytest_k8sha.rules.lint.containers.pods import Container, Mount, Pod, Script
 
 HIDDEN_FAILURE = Rule(
     "LNT-005",
@@ -51,6 +54,7 @@ _LOCAL = _HARMLESS | {
 }
 """Programs that cannot copy a dump out of the container."""
 _VERIFIES = re.compile(r"(?i)\bgrep\b.*dump|restore\b|\bwc -c|\bstat -|PIPESTATUS")
+"""Any sign that a script inspects its dump."""
 _MORE_OPTIONS = re.compile(r"(?i)\$[{(]?(?:@|\*|\w*(?:opt|arg|flag|param|extra))")
 """Matches a variable that may hold further options."""
 
@@ -71,45 +75,60 @@ def script_mistakes(script: Script) -> Iterator[Finding]:
     """Checks a script whose exit code decides whether a backup succeeded."""
     dumps = list(dumps_of(script))
     for command, inner, dump in dumps:
-        if not any(map(_MORE_OPTIONS.match, inner.argv)):
-            for code, message, remedy in dump.advice(inner.argv):
-                yield mistakes.INCOMPLETE_BACKUP.failed(
-                    code, script.at(command), message, remedy, "note"
-                )
+        if any(_MORE_OPTIONS.match(argument) for argument in inner.argv):
+            continue
+
+        for code, message, remedy in dump.advice(inner.argv):
+            yield mistakes.INCOMPLETE_BACKUP.failed(
+                code, script.at(command), message, remedy, "note"
+            )
 
     if not dumps or not script.shell or script.is_open:
         return
+    if _VERIFIES.search(script.text):
+        return  # it notices a failure in another way
 
-    verifies = _VERIFIES.search(script.text)
     for command, inner, _ in dumps:
-        is_checked = verifies or (command.writer is not command and "$?" in script.text)
-        if (
-            command.pipeline[1:]
-            and not is_checked
-            and not may_be_on(script, command.writer, "", "pipefail")
-        ):
-            effect = "if it fails, the pipe still succeeds with an empty or truncated dump"
-            message = f"{inner.program} is piped without pipefail: {effect}"
-            remedy = "start the script with set -eo pipefail"
-            if script.shell != "bash":
-                remedy += "; in an image based on Debian or Ubuntu, also run it with bash"
-            yield HIDDEN_FAILURE.failed("no-pipefail", script.at(command), message, remedy)
+        if _pipe_hides_failure(script, command):
+            yield _no_pipefail(script, command, inner.program)
+
+    if re.search(r"\$\{?\?|\btrap\b", script.text):
+        return  # it may handle failures itself
 
     steps = [(command, inner.program) for command, inner, _ in dumps]
-    uploads = [
-        c
-        for c in script.commands[script.commands.index(dumps[0][0]) :]
-        if c.program in catalogue().uploads
-    ]
-    steps += [
-        (command, command.program)
-        for command in uploads
-        if {"cp", "copy", "put", "sync"} & {*command.argv}
-    ]
-    if not verifies and not re.search(r"\$\{?\?|\btrap\b", script.text):
-        yield from next(
-            ([m] for command, name in steps if (m := _ignored_failure(script, command, name))), ()
-        )
+    first_dump, _ = steps[0]
+    steps += [(command, command.program) for command in _uploads_from(script, first_dump)]
+    for command, program in steps:
+        finding = _ignored_failure(script, command, program)
+        if finding is not None:
+            yield finding
+            return
+
+
+def _pipe_hides_failure(script: Script, command: Command) -> bool:
+    """Whether a command is piped to another. Without ``pipefail``, a pipeline has the status of its last command."""
+    if len(command.pipeline) == 1:
+        return False
+    if command.writer is not command and "$?" in script.text:
+        return False  # the block around it is piped, and may test its status
+    return not may_be_on(script, command.writer, "", "pipefail")
+
+
+def _no_pipefail(script: Script, command: Command, program: str) -> Finding:
+    effect = "if it fails, the pipe still succeeds with an empty or truncated dump"
+    message = f"{program} is piped without pipefail: {effect}"
+    remedy = "start the script with set -eo pipefail"
+    if script.shell != "bash":
+        remedy = f"{remedy}; in an image based on Debian or Ubuntu, also run it with bash"
+    return HIDDEN_FAILURE.failed("no-pipefail", script.at(command), message, remedy)
+
+
+def _uploads_from(script: Script, first: Command) -> Iterator[Command]:
+    """Yields the commands from ``first`` on that copy a file to remote storage."""
+    for command in script.commands[script.commands.index(first) :]:
+        copies = not {"cp", "copy", "put", "sync"}.isdisjoint(command.argv)
+        if copies and command.program in catalogue().uploads:
+            yield command
 
 
 def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
@@ -124,109 +143,121 @@ def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
 
 
 def _ignored_failure(script: Script, command: Command, program: str) -> Finding | None:
-    """Follows a script from a failed command to its end. ``set -e`` does not apply to the left side of ``&&``."""
-    if command.keyword or any(keyword in {"function", "$("} for keyword, _ in command.blocks):
+    """Follows a script from a failed command to its end, and reports it if the script may still succeed."""
+    is_condition = bool(command.keyword)
+    if is_condition or any(keyword in {"function", "$("} for keyword, _ in command.blocks):
         return None
 
-    first = last = command.pipeline[-1]
+    # If the command fails, the shell skips the rest of its && list.
+    end_of_pipeline = command.pipeline[-1]
+    last = end_of_pipeline
     while last.operator in {"&&", "|"} and last.next:
         last = last.next
 
     rest = script.commands[script.commands.index(last) + 1 :]
-    following = [later for later in rest if later.blocks == command.blocks[: len(later.blocks)]]
-    if any(
-        not later.arguments and not later.assignments and later.operator != ";"
-        for later in following
-    ):
-        return None  # the result of an enclosing group is used
-
-    if any(
-        later.program in {"exit", "return", "false"} and later.argv[1:] != ["0"] for later in rest
-    ):
+    if any(_may_fail_script(later) for later in rest):
         return None
 
+    # The commands that are in the same block, or in one around it.
+    following = [later for later in rest if later.blocks == command.blocks[: len(later.blocks)]]
+    if any(later.is_end_of_block and later.operator != ";" for later in following):
+        return None  # the result of an enclosing group is used
+
     statements = [later for later in following if later.program]
-    if (
-        last.operator == "||"
-        and last.next
-        and last.next.program in _HARMLESS
-        and last.next.operator == ";"
-    ):
-        cause = f"|| {last.next.program} discards its exit code"
+    fallback = last.next if last.operator == "||" else None
+    if fallback and fallback.program in _HARMLESS and fallback.operator == ";":
+        cause = f"|| {fallback.program} discards its exit code"
         remedy = "exit with 1 after ||"
     elif last.operator != ";" or not statements:
         return None
     elif not may_be_on(script, statements[0], "e", "errexit"):
         cause = "the script has no set -e"
         remedy = "start the script with set -e"
-    elif first is not last:
+    elif last is not end_of_pipeline:
         cause = "set -e does not apply to a command before &&"
         remedy = "put each command on its own line"
     else:
         return None
 
-    # Other programs may fail in turn, because the dump is missing.
-    certain = not statements or (
-        statements[-1].program in {*_HARMLESS, "exit"} and statements[-1].before != "&&"
-    )
-    message = f"if {program} fails, the script continues and {'succeeds' if certain else 'may succeed'}: {cause}"
-    severity: Severity = "error" if certain and last.operator == ";" else "warning"
+    is_certain = _ends_with_success(statements)
+    result = "succeeds" if is_certain else "may succeed"
+    message = f"if {program} fails, the script continues and {result}: {cause}"
+    severity: Severity = "error" if is_certain and last.operator == ";" else "warning"
     return HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
+
+
+def _may_fail_script(command: Command) -> bool:
+    return command.program in {"exit", "return", "false"} and command.argv[1:] != ["0"]
+
+
+def _ends_with_success(statements: list[Command]) -> bool:
+    """Whether the last statement succeeds without a dump. Other programs may fail in turn, because it is missing."""
+    if not statements:
+        return True
+
+    last = statements[-1]
+    return last.program in {*_HARMLESS, "exit"} and last.before != "&&"
 
 
 @lint_rule(HIDDEN_FAILURE, mistakes.ENDLESS, mistakes.INCOMPLETE_BACKUP, images=ALL_IMAGES)
 def backup_jobs(container: Container) -> Iterator[Finding]:
-    """Checks the command of a container that runs to completion."""
+    """Checks the command of a container that dumps a database and runs to completion."""
     pod = container.pod
-    script = container.scripts[0] if container.argv and (pod.is_job or container.is_init) else None
-    if script is None or not (dumps := list(dumps_of(script))):
+    if not container.argv or not (pod.is_job or container.is_init):
+        return
+
+    script = container.scripts[0]
+    dumps = list(dumps_of(script))
+    if not dumps:
         return
 
     yield from script_mistakes(script)
     for command, inner, dump in dumps:
-        if inner is command and pod.is_job:
-            yield from _not_kept(container, script, command, dump)
-            yield from _any_member(container, script, command, dump)
+        runs_in_this_pod = inner is command
+        if runs_in_this_pod and pod.is_job:
+            yield from _dump_not_kept(container, script, command, dump)
+            yield from _dump_from_any_member(container, script, command, dump)
 
+    yield from _missing_deadline(pod, script)
+
+
+def _missing_deadline(pod: Pod, script: Script) -> Iterator[Finding]:
+    """Reports a CronJob in which nothing ends a run that hangs."""
     job = value_at(pod.owner, "spec.jobTemplate.spec")
-    if job and not job.get("activeDeadlineSeconds") and not pod.spec.get("activeDeadlineSeconds"):
-        policy = value_at(pod.owner, "spec.concurrencyPolicy")
-        at = FieldPath(pod.owner, ("spec", "jobTemplate"))
-        if policy != "Replace" and not re.search(r"\btimeout ", script.text):
-            effect = "blocks all later runs" if policy == "Forbid" else "later runs pile up"
-            message = f"the backup has no deadline, so a run that hangs never fails, and {effect}"
-            remedy = (
-                "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration"
-            )
-            yield mistakes.ENDLESS.failed("no-deadline", at, message, remedy, "note")
+    if not job or job.get("activeDeadlineSeconds") or pod.spec.get("activeDeadlineSeconds"):
+        return
+
+    policy = value_at(pod.owner, "spec.concurrencyPolicy")
+    if policy == "Replace" or re.search(r"\btimeout ", script.text):
+        return
+
+    at = FieldPath(pod.owner, ("spec", "jobTemplate"))
+    effect = "blocks all later runs" if policy == "Forbid" else "later runs pile up"
+    message = f"the backup has no deadline, so a run that hangs never fails, and {effect}"
+    remedy = "set spec.jobTemplate.spec.activeDeadlineSeconds to a few times the usual duration"
+    yield mistakes.ENDLESS.failed("no-deadline", at, message, remedy, "note")
 
 
-def _not_kept(
+def _dump_not_kept(
     container: Container, script: Script, command: Command, dump: Dump
 ) -> Iterator[Finding]:
+    """Reports a dump that is written to storage that ends with the pod."""
     last = command.pipeline[-1]
     path = script.resolve(last.output or command.option(*dump.output) or last.writer.output)
-    directory = re.split(r"[$`]", path)[0]
-    if not directory.startswith("/") or directory.startswith(("/dev/", "/proc/")) or script.is_open:
+    known_part = re.split(r"[$`]", path)[0]
+    if not known_part.startswith("/") or known_part.startswith(("/dev/", "/proc/")):
         return
-    if script.programs_without_shells.difference(_LOCAL, catalogue().dumps):
-        return
-    # It may wait for kubectl cp.
-    if any(sleep.line >= command.line for sleep in script.runs("sleep")):
-        return
-    if directory != path and any(mount.path.startswith(directory) for mount in container.mounts):
+    if _may_copy_dump(script, command):
         return
 
-    mount = container.mount_of(directory)
-    readers = [
-        other
-        for other in container.pod.containers
-        for m in other.mounts
-        if mount and m.name == mount.name
-    ]
-    if container.handlers or (
-        mount and (mount.is_persistent or any(other is not container for other in readers))
-    ):
+    # The rest of the path may lead into a volume.
+    if known_part != path and any(mount.path.startswith(known_part) for mount in container.mounts):
+        return
+    if container.handlers:
+        return  # a hook may copy it
+
+    mount = container.mount_of(known_part)
+    if mount and (mount.is_persistent or _is_shared(container, mount)):
         return
 
     storage = f"the temporary volume {mount.name}" if mount else "the container's file system"
@@ -237,28 +268,52 @@ def _not_kept(
     )
 
 
-def _any_member(
+def _may_copy_dump(script: Script, dump: Command) -> bool:
+    """Whether a script may get the dump out of its container."""
+    if script.is_open or script.programs_without_shells.difference(_LOCAL, catalogue().dumps):
+        return True
+    # It may wait for kubectl cp.
+    return any(sleep.line >= dump.line for sleep in script.runs("sleep"))
+
+
+def _is_shared(container: Container, mount: Mount) -> bool:
+    """Whether another container of the pod mounts the same volume."""
+    others = [other for other in container.pod.containers if other is not container]
+    return any(each.name == mount.name for other in others for each in other.mounts)
+
+
+def _dump_from_any_member(
     container: Container, script: Script, command: Command, dump: Dump
 ) -> Iterator[Finding]:
-    options = [name for name in dump.host if name.startswith("-")]
-    host = script.resolve(
-        command.option(*options) or next((name for name in dump.host if name[0] == "$"), "")
-    )
+    """Reports a dump that connects to a headless Service of several pods."""
+    host = script.resolve(_host_argument(command, dump))
     name, _, domain = host.partition(".")
-    scope = container.pod.scope
     namespace = domain.partition(".")[0] or container.pod.namespace
+
+    scope = container.pod.scope
     service = scope.by_name("", "Service", namespace).get(name)
     if service is None or value_at(service, "spec.clusterIP") != "None":
         return
 
-    members = (pod for pod in scope.pods if pod.namespace == namespace and pod.replicas > 1)
-    pod = next((member for member in members if member.is_selected_by(service)), None)
-    if pod:
-        message = f"{command.program} connects to the headless Service {name}, which resolves to any of the "
-        message += (
-            f"{pod.replicas} pods of {pod.name}, including a replica that has stopped replicating"
-        )
-        remedy = "connect to a Service that selects only the primary, or to one pod by its name"
-        yield mistakes.INCOMPLETE_BACKUP.failed(
-            "dump-from-any-member", script.at(command), message, remedy
-        )
+    for pod in scope.pods:
+        if pod.namespace == namespace and pod.replicas > 1 and pod.is_selected_by(service):
+            message = (
+                f"{command.program} connects to the headless Service {name}, which resolves to any of the "
+                f"{pod.replicas} pods of {pod.name}, including a replica that has stopped replicating"
+            )
+            remedy = "connect to a Service that selects only the primary, or to one pod by its name"
+            yield mistakes.INCOMPLETE_BACKUP.failed(
+                "dump-from-any-member", script.at(command), message, remedy
+            )
+            return
+
+
+def _host_argument(command: Command, dump: Dump) -> str:
+    """Returns the value of the option that names the server, or else the variable that the program reads instead."""
+    options = [name for name in dump.host if name.startswith("-")]
+    host = command.option(*options)
+    if host:
+        return host
+
+    variables = [name for name in dump.host if name.startswith("$")]
+    return variables[0] if variables else ""

@@ -9,7 +9,7 @@ from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.containers.pods import REFERENCE, Container
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.mistakes import NOT_EXPANDED
-from pytest_k8sha.rules.lint.objects import REFUSED
+from pytest_k8sha.rules.lint.validation import REFUSED
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding

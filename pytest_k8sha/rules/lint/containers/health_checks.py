@@ -1,4 +1,7 @@
-"""Rules for scripts that check the health of clusters and report the result."""
+"""Rules for scripts that check the health of clusters and report the result.
+
+The rules read each script as a flat list of simple commands. `shell` describes that model, with an example.
+"""
 
 from __future__ import annotations
 
@@ -24,124 +27,166 @@ BLIND_CHECK = Rule(
     "make the script exit with an error when a check fails",
 )
 
-_NUMERIC = frozenset({"-eq", "-ne", "-gt", "-ge", "-lt", "-le"})
+_NUMERIC_COMPARISONS = frozenset({"-eq", "-ne", "-gt", "-ge", "-lt", "-le"})
+_EXIT_STATUS = frozenset({"$?", "${?}"})
+_ALWAYS_SUCCEED = frozenset({"echo", "printf", "true", ":"})
+_VARIABLE_NAME = re.compile(r"\$\{?([?\w]+)")
 _API_HEALTH = re.compile(r":6443/(?:healthz|livez|readyz)$")
-_PLAIN_MATCH = re.compile(r"-[qsiFEe]+|--(quiet|silent|ignore-case|fixed-strings)")
-_PRINTS = frozenset({"echo", "printf", "true", ":"})
+_ALERTMANAGER_V1 = re.compile(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$")
+_GREP_OPTION = re.compile(r"-[qsiFEe]+|--(quiet|silent|ignore-case|fixed-strings)")
+"""The options with which grep still succeeds if any part of any line matches."""
+_SETS_UP_KUBECONFIG = re.compile(r"(?i)kubeconfig|\.kube\b|config +set|get-credentials")
 
 
 @lint_rule(NOT_EXPANDED, images=ALL_IMAGES)
 def escaped_variables(container: Container) -> Iterator[Finding]:
-    """``\\$NAME`` is left over from a here-document that once wrote the manifest. A script that passes text to another
-    shell needs such escapes."""
+    """Reports an escaped variable where the script needs its value, as in ``for c in \\$CLUSTERS``.
+
+    The backslash is left over from a here-document that once wrote the manifest.
+    """
     for script in container.scripts:
-        if "<<" in script.text or script.is_open or script.runs("ssh", "su", "envsubst"):
-            continue
+        if _may_pass_text_to_a_shell(script):
+            continue  # it needs such escapes
 
         for command in script.commands:
-            is_loop = command.program == "for"
-            operands = (
-                command.argv[3:4]
-                if is_loop
-                else command.condition
-                if _NUMERIC & {*command.condition}
-                else []
+            yield from _escaped_operands(script, command)
+
+
+def _may_pass_text_to_a_shell(script: Script) -> bool:
+    has_here_document = "<<" in script.text
+    return has_here_document or script.is_open or bool(script.runs("ssh", "su", "envsubst"))
+
+
+def _escaped_operands(script: Script, command: Command) -> Iterator[Finding]:
+    """Reports the escaped variables that a loop runs over, or that a test compares as numbers."""
+    if command.program == "for":
+        operands = command.argv[3:4]  # the first word of `for NAME in WORD…`
+        effect = "the loop runs once, on that text"
+    elif _NUMERIC_COMPARISONS.intersection(command.condition):
+        operands = command.condition
+        effect = "the test fails on that text"
+    else:
+        return
+
+    for argument in command.escaped:
+        variable = _VARIABLE_NAME.match(argument)
+        if variable and argument in operands:
+            name = variable[1]
+            message = f"a backslash keeps the shell from expanding ${name}, so {effect}"
+            remedy = "remove the backslash before each $ of the script"
+            yield NOT_EXPANDED.failed(
+                f"escaped-variable:{name}", script.at(command), message, remedy
             )
-            for text in command.escaped:
-                if text in operands and (match := re.match(r"\$\{?([?\w]+)", text)):
-                    effect = "the loop runs once, on" if is_loop else "the test fails on"
-                    message = f"a backslash keeps the shell from expanding ${match[1]}, so {effect} that text"
-                    remedy = "remove the backslash before each $ of the script"
-                    yield NOT_EXPANDED.failed(
-                        f"escaped-variable:{match[1]}", script.at(command), message, remedy
-                    )
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def lost_statuses(container: Container) -> Iterator[Finding]:
-    """``$?`` is tested after a command that always succeeds."""
+    """Reports a test of ``$?`` after a command that always succeeds::
+
+    curl -f "$URL" || echo failed
+    if [ $? -ne 0 ]; then alert; fi
+    """
     for script in container.scripts:
         for index, command in enumerate(script.commands):
-            if (
-                {"$?", "${?}"} & {*command.condition}
-                and command.before == ";"
-                and command.keyword != "elif"
-            ):
-                previous = next(
-                    (c for c in reversed(script.commands[:index]) if c.arguments or c.assignments),
-                    None,
+            if not _tests_status_of_previous_statement(command):
+                continue
+
+            source = _source_of_status(script, index)
+            if source and _is_fallback_that_succeeds(source):
+                message = (
+                    f"$? is always 0 here, because the last command ends in || {source.program}"
                 )
-                closing = script.commands[index - 1]
-                if (
-                    previous
-                    and closing.blocks == command.blocks
-                    and _hides_failure(previous, closing)
-                ):
-                    message = f"$? is always 0 here, because the last command ends in || {previous.program}"
-                    remedy = "set a variable when a check fails, as in || failed=1, and test that variable"
-                    yield BLIND_CHECK.failed(
-                        "status-always-zero", script.at(command), message, remedy
-                    )
+                remedy = (
+                    "set a variable when a check fails, as in || failed=1, and test that variable"
+                )
+                yield BLIND_CHECK.failed("status-always-zero", script.at(command), message, remedy)
 
 
-def _hides_failure(last: Command, closing: Command) -> bool:
-    """``closing`` is ``last`` itself, or the end of the block around it. A conditional block may skip ``last``."""
-    in_branch = any(keyword != "do" for keyword, _ in last.blocks[len(closing.blocks) :])
-    return last.before == "||" and last.program in _PRINTS and not last.output and not in_branch
+def _tests_status_of_previous_statement(command: Command) -> bool:
+    # After && or ||, and in an elif, $? is the status of an earlier part of the same statement.
+    starts_statement = command.before == ";" and command.keyword != "elif"
+    return starts_statement and not _EXIT_STATUS.isdisjoint(command.condition)
+
+
+def _source_of_status(script: Script, index: int) -> Command | None:
+    """Returns the command that sets ``$?`` for the command at an index. None if that depends on a condition."""
+    earlier = reversed(script.commands[:index])
+    source = next((command for command in earlier if not command.is_end_of_block), None)
+    if source is None:
+        return None
+
+    # This is the source itself, or the end of the blocks around it, such as `done`.
+    preceding = script.commands[index - 1]
+    if preceding.blocks != script.commands[index].blocks:
+        return None
+
+    # A loop has the status of the last command of its body. Any other block may be skipped.
+    closed_blocks = source.blocks[len(preceding.blocks) :]
+    if any(keyword != "do" for keyword, _ in closed_blocks):
+        return None
+    return source
+
+
+def _is_fallback_that_succeeds(command: Command) -> bool:
+    # With a redirection to a file, even echo can fail.
+    return command.before == "||" and command.program in _ALWAYS_SUCCEED and not command.output
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def misleading_requests(container: Container) -> Iterator[Finding]:
+    """Reports calls of curl that seem to succeed although the check or the alert has failed."""
     for script in container.scripts:
-        for command in script.runs("curl"):
-            yield from _matches_any_body(script, command)
-            if any(
-                re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument)
-                for argument in command.argv
-            ):
+        for curl in script.runs("curl"):
+            at = script.at(curl)
+            if _accepts_unhealthy_api_server(curl):
+                message = (
+                    "grep finds ok in the response of an unhealthy API server too, "
+                    "which lists the checks that pass"
+                )
+                remedy = (
+                    "use curl -f, which fails unless the status is a success, and remove the grep"
+                )
+                yield BLIND_CHECK.failed("matches-unhealthy-response", at, message, remedy)
+
+            if any(_ALERTMANAGER_V1.search(argument) for argument in curl.argv):
                 message = "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410"
                 remedy = (
                     "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused"
                 )
-                yield BLIND_CHECK.failed(
-                    "alertmanager-api-v1", script.at(command), message, remedy, "warning"
-                )
+                yield BLIND_CHECK.failed("alertmanager-api-v1", at, message, remedy, "warning")
 
 
-def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
-    """An unhealthy API server lists each of its checks, and most lines of that list end in ``ok``."""
-    grep = curl.pipeline[-1]
-    fails = curl.has_flag("f", "--fail", "--fail-with-body")
-    is_loose = grep.program == "grep" and [
-        a for a in grep.argv[1:] if not _PLAIN_MATCH.fullmatch(a)
-    ] == ["ok"]
-    if (
-        is_loose
-        and not fails
-        and len(curl.pipeline) == 2
-        and any(map(_API_HEALTH.search, curl.argv))
-    ):
-        message = "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass"
-        remedy = "use curl -f, which fails unless the status is a success, and remove the grep"
-        yield BLIND_CHECK.failed("matches-unhealthy-response", script.at(curl), message, remedy)
+def _accepts_unhealthy_api_server(curl: Command) -> bool:
+    """Whether a command is ``curl …/healthz | grep ok``. An unhealthy API server lists each of its checks, and most
+    lines of that list end in ``ok``."""
+    if not any(_API_HEALTH.search(argument) for argument in curl.argv):
+        return False
+    if curl.has_flag("f", "--fail", "--fail-with-body"):
+        return False
+
+    pipeline = curl.pipeline
+    if len(pipeline) != 2 or pipeline[1].program != "grep":
+        return False
+
+    patterns = [word for word in pipeline[1].argv[1:] if not _GREP_OPTION.fullmatch(word)]
+    return patterns == ["ok"]
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
 def missing_contexts(container: Container) -> Iterator[Finding]:
-    """A well-known image has no kubeconfig, and the service account's credentials have no context."""
+    """Reports ``kubectl --context`` in a container without a kubeconfig.
+
+    A well-known image has none, and the service account's credentials have no context.
+    """
     if image_of(container) is None or container.mounts or container.may_define("KUBECONFIG"):
         return
 
     for script in container.scripts:
-        if script.is_open or re.search(
-            r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text
-        ):
+        if script.is_open or _SETS_UP_KUBECONFIG.search(script.text):
             continue
 
-        command = next(
-            (command for command in script.runs("kubectl") if command.option("--context")), None
-        )
-        if command:
+        with_context = [call for call in script.runs("kubectl") if call.option("--context")]
+        if with_context:
             message = "kubectl is given --context, but the container has no kubeconfig"
             remedy = "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path"
-            yield BLIND_CHECK.failed("no-kubeconfig", script.at(command), message, remedy)
+            yield BLIND_CHECK.failed("no-kubeconfig", script.at(with_context[0]), message, remedy)

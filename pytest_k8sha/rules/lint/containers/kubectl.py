@@ -85,44 +85,62 @@ def _operands(command: Command) -> list[str]:
 
 @lint_rule(mistakes.FORBIDDEN, images=ALL_IMAGES)
 def permissions(container: Container) -> Iterator[Finding]:
-    """Only resources that a bound role names are judged, since other manifests may grant the rest."""
+    """Reports the calls of kubectl that the pod's service account may not make.
+
+    Only resources that a bound role names are judged, since other manifests may grant the rest.
+    """
     calls = [
         (script, command) for script in container.scripts for command in script.runs("kubectl")
     ]
-    if not calls or re.search(r"(?i)kubeconfig|--context|--token|\.kube\b", container.text):
+    if not calls:
         return
+    if re.search(r"(?i)kubeconfig|--context|--token|\.kube\b", container.text):
+        return  # it may use other credentials
 
     rules = granted_rules(container.pod) or []
     resources = {resource for rule in rules for resource in rule.get("resources", ())}
     reported = set[tuple[str, str]]()
     for script, command in calls:
-        subcommand, target, *names = [*_operands(command), "", ""]
-        kind = re.split(r"[./]", target.lower())[0]
-        resource = next(
-            (plural for plural in (kind, f"{kind}s", f"{kind}es") if plural in resources), ""
-        )
-        verb = (
-            "list"
-            if subcommand == "get" and "/" not in target and not any(names)
-            else _VERBS.get(subcommand)
-        )
+        subcommand, verb, resource = _request_of(command, resources)
         if (
-            verb
-            and resource
-            and not allows(rules, verb, resource)
-            and (verb, resource) not in reported
+            not verb
+            or not resource
+            or (verb, resource) in reported
+            or allows(rules, verb, resource)
         ):
-            reported.add((verb, resource))
-            polls = verb == "watch" and allows(rules, "list", resource)
-            code = f"missing-permission:{verb},{resource}"
-            at = script.at(command)
-            lack = (
-                f"the verb {verb} on {resource}, which the roles of its service account do not have"
-            )
-            effect = "; it logs errors, and notices a change only when it retries" if polls else ""
-            message = f"kubectl {subcommand} needs {lack}{effect}"
-            remedy = f"add {verb} to the verbs of the rule for {resource}"
-            yield mistakes.FORBIDDEN.failed(code, at, message, remedy, "note" if polls else None)
+            continue
+
+        reported.add((verb, resource))
+        lack = f"the verb {verb} on {resource}, which the roles of its service account do not have"
+        message = f"kubectl {subcommand} needs {lack}"
+        falls_back_to_list = verb == "watch" and allows(rules, "list", resource)
+        if falls_back_to_list:
+            message = f"{message}; it logs errors, and notices a change only when it retries"
+
+        yield mistakes.FORBIDDEN.failed(
+            f"missing-permission:{verb},{resource}",
+            script.at(command),
+            message,
+            f"add {verb} to the verbs of the rule for {resource}",
+            "note" if falls_back_to_list else None,
+        )
+
+
+def _request_of(command: Command, resources: set[str]) -> tuple[str, str, str]:
+    """Returns the subcommand of a call of kubectl, the verb that it needs, and which of the ``resources`` it is about.
+    What is not known is empty."""
+    subcommand, target, *names = [*_operands(command), "", ""]
+
+    verb = _VERBS.get(subcommand, "")
+    names_an_object = "/" in target or any(names)
+    if subcommand == "get" and not names_an_object:
+        verb = "list"
+
+    kind = re.split(r"[./]", target.lower())[0]
+    for plural in (kind, f"{kind}s", f"{kind}es"):
+        if plural in resources:
+            return subcommand, verb, plural
+    return subcommand, verb, ""
 
 
 @lint_rule(CLEANUP, images=ALL_IMAGES)

@@ -41,12 +41,20 @@ _DOCKER_HUB = re.compile(
 )
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\}|\((\w+)\))")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
+_SHEBANG = re.compile(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)")
 _EPHEMERAL = frozenset({"emptyDir", "ephemeral", "configMap", "secret", "projected", "downwardAPI"})
 
 
 class Scope:
-    """The objects that are deployed together. ``objects`` lists them by API group and kind. ``anywhere`` also lists
-    those of the files that are linted separately, because some of them define the same object."""
+    """The objects that are deployed together, in which a lint rule looks up what its object refers to::
+
+        def has_service(cache, scope):
+            metadata = cache["metadata"]
+            return metadata["name"] in scope.by_name("", "Service", metadata["namespace"])
+
+    ``objects`` lists them by API group and kind. ``anywhere`` also lists those of the files that are linted separately,
+    because some of them define the same object.
+    """
 
     def __init__(
         self,
@@ -62,9 +70,9 @@ class Scope:
         if (group, kind) not in self._indexes:
             index = self._indexes[group, kind] = {}
             for obj in self.objects(group, kind):
-                index.setdefault(obj["metadata"].get("namespace", ""), {})[
-                    obj["metadata"]["name"]
-                ] = obj
+                metadata = obj["metadata"]
+                in_namespace = index.setdefault(metadata.get("namespace", ""), {})
+                in_namespace[metadata["name"]] = obj
         return self._indexes[group, kind].get(namespace, {})
 
     @cached_property
@@ -205,18 +213,16 @@ class Script:
 
     @cached_property
     def _values(self) -> dict[str, str]:
-        values: dict[str, set[str]] = {}
+        """The value of each variable. One that the script sets to several values stands for itself."""
+        assigned: dict[str, set[str]] = {}
         for command in self.commands:
-            declared = (
-                command.argv[1:] if command.program in {"export", "local", "readonly"} else []
-            )
-            pairs = [argument.split("=", 1) for argument in declared if "=" in argument]
-            for name, value in [*command.assignments.items(), *pairs]:
-                values.setdefault(name, set()).add(value)
+            for name, value in _assignments_of(command):
+                assigned.setdefault(name, set()).add(value)
 
-        return self.constants | {
-            name: min(texts) if len(texts) == 1 else f"${name}" for name, texts in values.items()
-        }
+        values = dict(self.constants)
+        for name, texts in assigned.items():
+            values[name] = texts.pop() if len(texts) == 1 else f"${name}"
+        return values
 
     def resolve(self, text: str) -> str:
         """Replaces the variables in an argument that have only one value."""
@@ -228,6 +234,17 @@ class Script:
         return text
 
 
+def _assignments_of(command: Command) -> Iterator[tuple[str, str]]:
+    """Yields the name and value of each variable that a command sets, also as in ``export NAME=value``."""
+    yield from command.assignments.items()
+
+    if command.program in {"export", "local", "readonly"}:
+        for argument in command.argv[1:]:
+            name, equals, value = argument.partition("=")
+            if equals:
+                yield name, value
+
+
 def script_of(
     argv: Sequence[str],
     locations: Sequence[FieldPath],
@@ -235,37 +252,51 @@ def script_of(
     files: Sequence[File] = (),
     environment: tuple[tuple[str, str], ...] = (),
 ) -> Script:
-    """Returns what a command line runs. ``locations`` has the location of each argument."""
+    """Returns what a command line runs: the script of ``sh -c``, a mounted shell script, or else the command itself.
+    ``locations`` has the location of each argument."""
     arguments = shell.unwrap(list(argv))
     program = arguments[0].rpartition("/")[2] if arguments else ""
-    options, is_inline = shell.shell_options(arguments) if program in SHELLS else ([], False)
-    index = len(options) + (program in SHELLS)
+
+    # What runs is the first argument after the options of a shell, or else the program itself.
+    options: list[str] = []
+    is_inline = False
+    index = 0
+    if program in SHELLS:
+        options, is_inline = shell.shell_options(arguments)
+        index = len(options) + 1
+
     operand = arguments[index] if index < len(arguments) else ""
     path = operand.strip().removeprefix("exec ")
     file = next((file for file in files if file.path == path), None)
     if is_inline and file is None:
-        location = locations[len(argv) - len(arguments) + index]
-        commands = shell.parse(operand, environment)
-        return Script(role, location, commands or (), program, options, _COMMENT.sub("", operand))
+        wrappers = len(argv) - len(arguments)
+        commands = shell.parse(operand, environment) or ()
+        text = _COMMENT.sub("", operand)
+        return Script(role, locations[wrappers + index], commands, program, options, text)
 
     if file:
-        shebang = re.match(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)", file.text)
-        if (is_inline or program not in SHELLS) and shebang:
+        # `sh FILE` ignores the first line of the file. `FILE` and `sh -c FILE` do not.
+        shebang = _SHEBANG.match(file.text)
+        if shebang and (is_inline or program not in SHELLS):
             program = shebang[1]
             options = shebang[2].split()
 
         if program in SHELLS:
-            commands = shell.parse(file.text, environment)
-            return Script(
-                role, file.location, commands or (), program, options, file.code, is_file=True
-            )
+            commands = shell.parse(file.text, environment) or ()
+            return Script(role, file.location, commands, program, options, file.code, is_file=True)
 
     return Script(role, locations[0], [shell.Command(list(argv))])
 
 
 @dataclass(eq=False)
 class Container:
-    """A container or init container of a pod template."""
+    """A container or init container of a pod template, as a lint rule for images gets it::
+
+    @lint_rule(NO_PASSWORD, images=["example/cache"])
+    def password(container):
+        if not container.may_define("CACHE_PASSWORD"):
+            yield NO_PASSWORD.failed("no-password", container.location / "env", "it has no password")
+    """
 
     pod: Pod
     spec: Object
@@ -368,17 +399,20 @@ class Container:
 
     def _files(self, mount: Mount) -> Iterator[File]:
         config_map = self._config_map(value_at(mount.volume, "configMap.name"))
-        if config_map:
-            data = config_map.get("data") or {}
-            items = mount.volume["configMap"].get("items")
-            for key, name in (
-                [(item["key"], item["path"]) for item in items]
-                if items
-                else zip(data, data, strict=True)
-            ):
-                if key in data and mount.sub_path in {"", name}:
-                    path = mount.path if mount.sub_path else f"{mount.path}/{name}"
-                    yield File(path, data[key], mount, FieldPath(config_map, ("data", key)))
+        if not config_map:
+            return
+
+        data = config_map.get("data") or {}
+        items = mount.volume["configMap"].get("items")
+        if not items:
+            items = [{"key": key, "path": key} for key in data]
+
+        for item in items:
+            key = item["key"]
+            name = item["path"]
+            if key in data and mount.sub_path in {"", name}:
+                path = mount.path if mount.sub_path else f"{mount.path}/{name}"
+                yield File(path, data[key], mount, FieldPath(config_map, ("data", key)))
 
     def _config_map(self, name: Any) -> Object | None:
         return self.pod.scope.by_name("", "ConfigMap", self.pod.namespace).get(name)
@@ -386,12 +420,12 @@ class Container:
     @cached_property
     def unseen_mounts(self) -> list[Mount]:
         """The mounts of Secrets and ConfigMaps whose files the linter does not have."""
-        mounts = [
-            mount
-            for mount in self.mounts
-            if {"configMap", "secret", "projected"} & mount.volume.keys()
-        ]
-        return [mount for mount in mounts if not any(file.mount is mount for file in self.files)]
+        unseen = []
+        for mount in self.mounts:
+            holds_files = {"configMap", "secret", "projected"} & mount.volume.keys()
+            if holds_files and not any(file.mount is mount for file in self.files):
+                unseen.append(mount)
+        return unseen
 
     @cached_property
     def scripts(self) -> list[Script]:
@@ -410,26 +444,20 @@ class Container:
     def command_line(self) -> list[tuple[str, FieldPath]]:
         """The arguments of its main program with their locations, whether or not a wrapper or a shell starts it. A
         script counts only if it does nothing else. Variables with a literal value are replaced."""
-        script = self.scripts[0] if self.argv else None
-        commands = (
-            [c for c in script.commands if c.program != "set" and (c.program or c.assignments)]
-            if script
-            else []
-        )
-        has_unknowns = any(
-            c.assignments or any(re.match(r"\$|\S* .*\$", text) for text in c.argv)
-            for c in commands
-        )
-        if script and script.shell and len(commands) == 1 and not has_unknowns:
-            return [(argument, script.at(commands[0])) for argument in commands[0].argv]
+        if not self.argv:
+            return []
 
-        values = [
-            REFERENCE.sub(lambda m: self.constants.get(m[1], m[0]), argument)
-            for argument in self.argv
-        ]
-        return list(zip(values, self._locations, strict=True))[
-            len(values) - len(shell.unwrap(values)) :
-        ]
+        script = self.scripts[0]
+        command = _only_command(script) if script.shell else None
+        if command:
+            return [(argument, script.at(command)) for argument in command.argv]
+
+        values = [REFERENCE.sub(self._value_of_reference, argument) for argument in self.argv]
+        wrappers = len(values) - len(shell.unwrap(values))
+        return list(zip(values, self._locations, strict=True))[wrappers:]
+
+    def _value_of_reference(self, reference: re.Match[str]) -> str:
+        return self.constants.get(reference[1], reference[0])
 
     @property
     def _locations(self) -> list[FieldPath]:
@@ -442,12 +470,13 @@ class Container:
     @cached_property
     def handlers(self) -> dict[tuple[str, ...], list[str]]:
         """The command lines of its exec probes and hooks, by their path."""
-        paths = (path for path in _HANDLERS if path[0] in self.spec)
-        return {
-            path: argv
-            for path in paths
-            if (argv := value_at(self.spec, ".".join((*path, "exec.command"))))
-        }
+        handlers: dict[tuple[str, ...], list[str]] = {}
+        for path in _HANDLERS:
+            if path[0] in self.spec:
+                argv = value_at(self.spec, ".".join((*path, "exec.command")))
+                if argv:
+                    handlers[path] = argv
+        return handlers
 
     def _script(self, argv: list[str], locations: list[FieldPath], role: str) -> Script:
         def as_variable(match: re.Match[str]) -> str:
@@ -482,6 +511,22 @@ class Container:
         return _COMMENT.sub(
             "", "\n".join([*lines, *variables, *(file.code for file in self.files)])
         )
+
+
+def _only_command(script: Script) -> Command | None:
+    """Returns the command of a script that runs nothing else, apart from ``set``, if all its arguments are known."""
+    commands = []
+    for command in script.commands:
+        if command.program != "set" and (command.program or command.assignments):
+            commands.append(command)
+    if len(commands) != 1:
+        return None
+
+    (command,) = commands
+    has_unknown_value = any(re.match(r"\$|\S* .*\$", argument) for argument in command.argv)
+    if command.assignments or has_unknown_value:
+        return None
+    return command
 
 
 def is_within(path: str, directory: str) -> bool:

@@ -1,4 +1,7 @@
-"""Rules for the commands, probes and hooks of any container: missing programs, variables, traces and loops."""
+"""Rules for the commands, probes and hooks of any container: missing programs, variables, traces and loops.
+
+`shell` describes how the rules see a script.
+"""
 
 from __future__ import annotations
 
@@ -8,17 +11,23 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import PROBES, REFERENCE, TEMPLATES, Container, Script
+from pytest_k8sha.rules.lint.containers.pods import (
+    PROBES,
+    REFERENCE,
+    TEMPLATES,
+    Container,
+    Pod,
+    Script,
+)
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
-from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, WholeSet, lint_rule, set_rule
+from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.shell import Command
-    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
 MISSING_PROGRAM = Rule(
     "LNT-006",
@@ -49,8 +58,8 @@ _INSTALLS = re.compile(
 """Any sign that a container gets further programs."""
 _SYSTEM_PATH = re.compile(r"(?:(?:/usr(?:/local)?)?/s?bin/)?[^/]+")
 _PROVIDED = re.compile(
-    r"HOME|HOSTNAME|HOSTTYPE|PATH|(?:OLD)?PWD|IFS|S?RANDOM|SECONDS|LINENO|E?UID|PPID|USER|SHELL|SHLVL|TERM|TMPDIR|TZ|LANG"
     # The shell and the image.
+    r"HOME|HOSTNAME|HOSTTYPE|PATH|(?:OLD)?PWD|IFS|S?RANDOM|SECONDS|LINENO|E?UID|PPID|USER|SHELL|SHLVL|TERM|TMPDIR|TZ|LANG"
     r"|OPTARG|OPTIND|OSTYPE|REPLY|PIPESTATUS|FUNCNAME|EPOCH\w+|BASH\w*|GOSU_VERSION|_"
     # Kubernetes.
     r"|JOB_COMPLETION_INDEX|KUBERNETES_\w+|\w+_SERVICE_(?:HOST|PORT\w*)|\w+_PORT_\d+_\w+"
@@ -59,79 +68,109 @@ _PROVIDED = re.compile(
 _SECRET = re.compile(r"(?:PASSWORD|PASSWD|PASS|_PWD|SECRET|SECRET_(?:ACCESS_)?KEY|TOKEN)$")
 _FOR_EQUAL_OPERANDS = dict.fromkeys(["=", "==", "-eq", "-ge", "-le"], True)
 _FOR_EQUAL_OPERANDS |= dict.fromkeys(["!=", "-ne", "-gt", "-lt"], False)
+"""The result of each comparison of ``test`` if its operands are equal."""
 _WITH_SCRIPTS = {*TEMPLATES, ("", "ConfigMap")}
+_SCRIPT_HOLDERS = (
+    "{data,spec{,.template.spec,.jobTemplate.spec.template.spec}.{containers,initContainers}[]}"
+)
+"""The path of the data of a ConfigMap, and of the containers of any workload."""
+_SUBSTITUTION_DISABLED = (
+    "metadata.{labels,annotations}['kustomize.toolkit.fluxcd.io/substitute'=disabled]"
+)
 _ASSIGNED = re.compile(
     r"^[ \t]*(?:export |local |for (?=\w+ in ))?(\w+)(?:=| in )(?!.*\$\{\1\b)", re.MULTILINE
 )
 _SHELL_VARIABLE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 
 
-@lint_rule(UNDEFINED, files="the scripts that a Flux Kustomization with postBuild applies")
-def replaced_variables(applied: ManifestSet, substituted: Collection[str]) -> Iterator[Finding]:
-    scripts = (
-        "{data,spec{,.template.spec,.jobTemplate.spec.template.spec}.{containers,initContainers}[]}"
-    )
-    opted_out = "metadata.{labels,annotations}['kustomize.toolkit.fluxcd.io/substitute'=disabled]"
-    manifests = [
-        m for m in applied.manifests if m.path in substituted and (m.group, m.kind) in _WITH_SCRIPTS
-    ]
-    for root in (Field(manifest.data, FieldPath(manifest.data)) for manifest in manifests):
-        for holder in () if any(find(root, opted_out)) else find(root, scripts):
-            files = [text for text in holder.value.values() if re.match(r"#!.*sh\b", str(text))]
-            code = re.sub(
-                r"(?m)^ *#.*",
-                "",
-                "\n".join([*files, *(f.value for f in find(holder, "{command,args}[]"))]),
-            )
-            names = sorted({*_ASSIGNED.findall(code)} & {*re.findall(r"(?<!\$)\$\{(\w+)\}", code)})
+@set_rule(UNDEFINED, reads="the scripts that a Flux Kustomization with postBuild applies")
+def replaced_variables(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports a script's own variable that is written as ``${NAME}``. Flux replaces that before the script runs."""
+    for manifest in whole_set.applied.manifests:
+        if manifest.path not in whole_set.substituted:
+            continue
+        if (manifest.group, manifest.kind) not in _WITH_SCRIPTS:
+            continue
+
+        root = Field(manifest.data, FieldPath(manifest.data))
+        if any(find(root, _SUBSTITUTION_DISABLED)):
+            continue
+
+        for holder in find(root, _SCRIPT_HOLDERS):
+            names = _own_variables_in_braces(holder)
             if names:
                 message = f"Flux's postBuild substitution empties the script's own variables: {', '.join(names)}"
-                yield UNDEFINED.failed(
-                    "replaced-by-flux", holder.at, message, f"write each like $${{{names[0]}}}"
-                )
+                remedy = f"write each like $${{{names[0]}}}"
+                yield UNDEFINED.failed("replaced-by-flux", holder.at, message, remedy)
+
+
+def _own_variables_in_braces(holder: Field) -> list[str]:
+    """Returns the variables that the scripts of a container or a ConfigMap assign, and also read as ``${NAME}``."""
+    files = [text for text in holder.value.values() if re.match(r"#!.*sh\b", str(text))]
+    arguments = [argument.value for argument in find(holder, "{command,args}[]")]
+    code = re.sub(r"(?m)^ *#.*", "", "\n".join([*files, *arguments]))
+
+    assigned = set(_ASSIGNED.findall(code))
+    in_braces = set(re.findall(r"(?<!\$)\$\{(\w+)\}", code))
+    return sorted(assigned & in_braces)
 
 
 @lint_rule(MISSING_PROGRAM, images=ALL_IMAGES)
 def missing_programs(container: Container) -> Iterator[Finding]:
-    """A well-known image runs a program that it does not have. Silent if anything may add programs."""
+    """Reports a program that a well-known image does not have. Reports nothing if anything may add programs."""
     image = image_of(container)
-    if image is None or not container.scripts or "PATH" in container.env:
-        return
-    if any(re.search(r"/s?bin(/|$)|^/usr(/local)?$", mount.path) for mount in container.mounts):
+    if image is None or not container.scripts or _may_get_programs(container):
         return
 
-    absent = dict.fromkeys(catalogue().programs.difference(image.programs), "") | dict(
-        image.lacks(container)
-    )
-    setup = [script for script in container.scripts if script.role in {"command", "postStart"}]
-    if any(
-        script.is_open or _INSTALLS.search(script.text) or _runs_file(script) for script in setup
-    ):
-        return
+    # Each program that the image lacks, with the program to use instead, if there is one.
+    absent = dict.fromkeys(catalogue().programs.difference(image.programs), "")
+    absent.update(image.lacks(container))
 
     for script in container.scripts:
-        uses: dict[str, tuple[FieldPath, bool]] = {}
-        if script.shell in absent and not script.is_file:
-            uses[script.shell] = script.location, True
-        else:
-            for command in script.commands:
-                if (
-                    command.program in absent
-                    and command.program not in uses
-                    and not _is_optional(script, command)
-                ):
-                    certain = all(keyword in {"{", "$(", "do"} for keyword, _ in command.blocks)
-                    uses[command.program] = (
-                        script.at(command),
-                        certain and command.keyword != "elif",
-                    )
-
-        for program, (at, certain) in uses.items():
+        for program, (at, is_certain) in _first_uses(script, absent).items():
             message = f"its {script.role} runs {program}, which the image {container.image} does not contain"
             remedy = f"run this step in a container whose image has {program}, or build an image that has it"
-            code = f"missing-program:{program}"
-            remedy = f"use {absent[program]}" if absent[program] else remedy
-            yield MISSING_PROGRAM.failed(code, at, message, remedy, None if certain else "warning")
+            if absent[program]:
+                remedy = f"use {absent[program]}"
+
+            severity: Severity | None = None if is_certain else "warning"
+            yield MISSING_PROGRAM.failed(
+                f"missing-program:{program}", at, message, remedy, severity
+            )
+
+
+def _may_get_programs(container: Container) -> bool:
+    """Whether a variable, a volume or a script may give a container programs that its image lacks."""
+    if "PATH" in container.env:
+        return True
+    if any(re.search(r"/s?bin(/|$)|^/usr(/local)?$", mount.path) for mount in container.mounts):
+        return True
+
+    for script in container.scripts:
+        if script.role not in {"command", "postStart"}:
+            continue
+        if script.is_open or _INSTALLS.search(script.text) or _runs_file(script):
+            return True
+    return False
+
+
+def _first_uses(script: Script, programs: Collection[str]) -> dict[str, tuple[FieldPath, bool]]:
+    """Returns where a script first needs each of the programs, and whether it is certain to get there."""
+    if script.shell in programs and not script.is_file:
+        return {script.shell: (script.location, True)}  # no command of it runs
+
+    uses: dict[str, tuple[FieldPath, bool]] = {}
+    for command in script.commands:
+        program = command.program
+        if program in programs and program not in uses and not _is_optional(script, command):
+            uses[program] = script.at(command), _is_unconditional(command)
+    return uses
+
+
+def _is_unconditional(command: Command) -> bool:
+    """Whether a command is outside any branch and function. The body of a loop is assumed to run."""
+    in_branch = any(keyword not in {"{", "$(", "do"} for keyword, _ in command.blocks)
+    return not in_branch and command.keyword != "elif"
 
 
 def _runs_file(script: Script) -> bool:
@@ -169,7 +208,18 @@ def _defines_or_tests(text: str, program: str) -> bool:
 
 @lint_rule(mistakes.NOT_EXPANDED, images=ALL_IMAGES)
 def references(container: Container) -> Iterator[Finding]:
-    """Kubernetes expands ``$(NAME)`` in a variable only from earlier variables, and in a probe only from literals."""
+    """Reports the references to variables that neither Kubernetes nor a shell expands."""
+    yield from _references_to_later_variables(container)
+
+    for script in container.scripts:
+        if script.role in PROBES:
+            yield from _references_in_probe(container, script.role)
+        if not script.shell:
+            yield from _without_shell(container, script)
+
+
+def _references_to_later_variables(container: Container) -> Iterator[Finding]:
+    """Kubernetes expands ``$(NAME)`` in a variable only from the variables above it."""
     earlier = set[str]()
     for index, variable in enumerate(container.spec.get("env") or []):
         for name in dict.fromkeys(REFERENCE.findall(variable.get("value", ""))):
@@ -181,96 +231,106 @@ def references(container: Container) -> Iterator[Finding]:
                 yield mistakes.NOT_EXPANDED.failed(f"defined-later:{name}", at, message, remedy)
         earlier.add(variable["name"])
 
-    for script in container.scripts:
-        if script.role in PROBES:
-            for name in dict.fromkeys(
-                REFERENCE.findall(" ".join(container.handlers[script.role,]))
-            ):
-                if "valueFrom" in container.env.get(name, ()):
-                    at = container.location / script.role
-                    remedy = f'run the command with sh -c, and write "${name}"'
-                    effect = "the kubelet replaces with an empty string because the variable has valueFrom"
-                    message = f"its {script.role} refers to $({name}), which {effect}"
-                    yield mistakes.NOT_EXPANDED.failed(
-                        f"empty-in-probe:{name}", at, message, remedy
-                    )
-        if not script.shell:
-            yield from _without_shell(container, script)
+
+def _references_in_probe(container: Container, probe: str) -> Iterator[Finding]:
+    """The kubelet expands ``$(NAME)`` in a probe only from variables with a literal value."""
+    command_line = " ".join(container.handlers[(probe,)])
+    for name in dict.fromkeys(REFERENCE.findall(command_line)):
+        if "valueFrom" in container.env.get(name, ()):
+            at = container.location / probe
+            effect = "the kubelet replaces with an empty string because the variable has valueFrom"
+            message = f"its {probe} refers to $({name}), which {effect}"
+            remedy = f'run the command with sh -c, and write "${name}"'
+            yield mistakes.NOT_EXPANDED.failed(f"empty-in-probe:{name}", at, message, remedy)
 
 
 def _without_shell(container: Container, script: Script) -> Iterator[Finding]:
-    """Many programs and entrypoints expand variables themselves, so a container's command must be a known program."""
+    """Reports ``$NAME`` in a command line that no shell reads."""
     (command,) = script.commands
-    names = [
-        name
-        for name in _SHELL_VARIABLE.findall(" ".join(command.arguments))
-        if name in container.env
-    ]
+    used = _SHELL_VARIABLE.findall(" ".join(command.arguments))
+    names = [name for name in used if name in container.env]
+    if not names:
+        return
+
+    # Many programs and entrypoints expand variables themselves, so the program must be a known one.
     if (
-        not names
-        or command.program not in catalogue().programs | {"curl", "wget"}
+        command.program not in catalogue().programs | {"curl", "wget"}
         or command.program == "kubectl"
     ):
         return
-    if script.role == "command" and "command" not in container.spec and image_of(container) is None:
+    if _goes_to_entrypoint(container, script) and image_of(container) is None:
         return
 
     name = names[0]
     message = f"its {script.role} runs {command.program} without a shell, so ${name} is passed as text and not expanded"
-    remedy = (
-        f"write $({name})"
-        if script.role == "command"
-        else f'run the command with sh -c, and write "${name}"'
-    )
+    if script.role == "command":
+        remedy = f"write $({name})"
+    else:
+        remedy = f'run the command with sh -c, and write "${name}"'
     yield mistakes.NOT_EXPANDED.failed(f"no-shell:{name}", script.location, message, remedy)
+
+
+def _goes_to_entrypoint(container: Container, script: Script) -> bool:
+    """Whether a script is only the ``args`` of the image's entrypoint."""
+    return script.role == "command" and "command" not in container.spec
 
 
 @lint_rule(UNDEFINED, images=ALL_IMAGES)
 def undefined_variables(container: Container) -> Iterator[Finding]:
-    """An unknown image may set any variable. There, only a variable that another container of the pod takes from a
-    Secret is reported. A ``${NAME}`` outside a script shows that a deployment tool substitutes variables."""
+    """Reports the variables that a script reads, and that nothing defines.
+
+    An unknown image may set any variable. There, only a variable that another container of the pod takes from a Secret
+    is reported.
+    """
     image = image_of(container)
-    if any(
-        "${" in text
-        for text in (container.image, container.pod.namespace, *container.constants.values())
-    ):
+    if image is None and len(container.pod.containers) == 1:
+        return
+
+    # A ${NAME} outside a script shows that a deployment tool substitutes variables.
+    other_texts = (container.image, container.pod.namespace, *container.constants.values())
+    if any("${" in text for text in other_texts):
         return
 
     for script in container.scripts:
-        if (
-            script.is_file
-            or script.is_open
-            or (script.role == "command" and "command" not in container.spec)
-        ):
+        if script.is_file or script.is_open or _goes_to_entrypoint(container, script):
             continue
-        if image is None and len(container.pod.containers) == 1:
-            return
 
-        skipped = _set_or_tested(script)
-        for command in script.commands:
-            for name in (*command.variables, *command.input_variables):
-                if name in skipped or container.may_define(name) or _PROVIDED.fullmatch(name):
-                    continue
+        for name, command in _first_undefined_uses(container, script).items():
+            definers = _containers_with_secret(container.pod, name)
+            if image is None and not definers:
+                continue
+            if image and re.fullmatch(image.variables, name):
+                continue
+            if _is_service_link(container, name):
+                continue
 
-                skipped.add(name)
-                sources = (
-                    (c.name, c.env.get(name, {}).get("valueFrom") or {})
-                    for c in container.pod.containers
-                )
-                donors = [donor for donor, source in sources if "secretKeyRef" in source]
-                if image is None and not donors:
-                    continue
-                if (image and re.fullmatch(image.variables, name)) or _is_service_link(
-                    container, name
-                ):
-                    continue
+            definer = f"only container {definers[0]}" if definers else "nothing"
+            message = f"its {script.role} uses ${name}, which {definer} defines"
+            remedy = f"add {name} to the env of this container"
+            yield UNDEFINED.failed(
+                f"undefined-variable:{name}", script.at(command), message, remedy
+            )
 
-                definer = f"only container {donors[0]}" if donors else "nothing"
-                message = f"its {script.role} uses ${name}, which {definer} defines"
-                remedy = f"add {name} to the env of this container"
-                yield UNDEFINED.failed(
-                    f"undefined-variable:{name}", script.at(command), message, remedy
-                )
+
+def _first_undefined_uses(container: Container, script: Script) -> dict[str, Command]:
+    """Returns the variables that neither the script nor the container sets, each with the first command to read it."""
+    own = _set_or_tested(script)
+    uses: dict[str, Command] = {}
+    for command in script.commands:
+        for name in (*command.variables, *command.input_variables):
+            if name not in own and not container.may_define(name) and not _PROVIDED.fullmatch(name):
+                uses.setdefault(name, command)
+    return uses
+
+
+def _containers_with_secret(pod: Pod, variable: str) -> list[str]:
+    """Returns the names of the containers that take a variable from a Secret."""
+    names = []
+    for container in pod.containers:
+        source = container.env.get(variable, {}).get("valueFrom") or {}
+        if "secretKeyRef" in source:
+            names.append(container.name)
+    return names
 
 
 def _set_or_tested(script: Script) -> set[str]:
@@ -282,11 +342,12 @@ def _set_or_tested(script: Script) -> set[str]:
 
 
 def _is_service_link(container: Container, name: str) -> bool:
-    """A Service named ``db`` sets ``DB_PORT``."""
+    """Whether the kubelet sets a variable for a Service, such as ``DB_PORT`` for ``db``."""
+    if not name.endswith("_PORT"):
+        return False
+
     service = name.removesuffix("_PORT").lower().replace("_", "-")
-    return name.endswith("_PORT") and service in container.pod.scope.by_name(
-        "", "Service", container.pod.namespace
-    )
+    return service in container.pod.scope.by_name("", "Service", container.pod.namespace)
 
 
 def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | None:
@@ -303,80 +364,103 @@ def option_state(arguments: Sequence[str], letter: str, name: str) -> bool | Non
 
 @lint_rule(LOGGED_SECRET, images=ALL_IMAGES)
 def logged_secrets(container: Container) -> Iterator[Finding]:
-    """The output of probes and hooks does not go to the log."""
+    """Reports the first command of a script that ``set -x`` prints with a password."""
     for script in container.scripts:
-        if (
-            script.role != "command"
-            or not script.shell
-            or re.search(r"BASH_XTRACEFD|exec +2>", script.text)
-        ):
+        # The output of probes and hooks does not go to the log.
+        if script.role != "command" or not script.shell:
             continue
+        if re.search(r"BASH_XTRACEFD|exec +2>", script.text):
+            continue  # the trace may go elsewhere
 
-        tracing: dict[Command | None, bool | None] = {
-            None: option_state(script.options, "x", "xtrace")
-        }
-        for command in script.commands:
-            if command.program in SHELLS:
-                tracing[command] = option_state(command.argv[1:], "x", "xtrace")
-            if (
-                command.program == "set"
-                and (state := option_state(command.argv[1:], "x", "xtrace")) is not None
-            ):
-                is_certain = len(command.blocks) == bool(command.shell) and command.before not in {
-                    "&&",
-                    "||",
-                }
-                tracing[command.shell] = state and is_certain
-
-            names = (
-                [name for name in command.variables if _SECRET.search(name)]
-                if tracing.get(command.shell)
-                else []
-            )
-            names = [name for name in names if container.constants.get(name) != ""]
-            if names:
-                message = (
-                    f"the shell option -x writes the value of {names[0]} to the container's log"
-                )
+        for command in _traced_commands(script):
+            secrets = [name for name in command.variables if _holds_secret(container, name)]
+            if secrets:
+                name = secrets[0]
+                message = f"the shell option -x writes the value of {name} to the container's log"
                 remedy = "remove -x, or run set +x before this command"
                 yield LOGGED_SECRET.failed(
-                    f"traced-secret:{names[0]}", script.at(command), message, remedy
+                    f"traced-secret:{name}", script.at(command), message, remedy
                 )
                 break
+
+
+def _holds_secret(container: Container, variable: str) -> bool:
+    return bool(_SECRET.search(variable)) and container.constants.get(variable) != ""
+
+
+def _traced_commands(script: Script) -> Iterator[Command]:
+    """Yields the commands for which the option ``-x`` is certainly on."""
+    # Each `sh -c` has options of its own. None stands for the shell that runs the whole script.
+    tracing: dict[Command | None, bool | None] = {None: _xtrace(script.options)}
+    for command in script.commands:
+        if command.program in SHELLS:
+            tracing[command] = _xtrace(command.argv[1:])
+        elif command.program == "set":
+            state = _xtrace(command.argv[1:])
+            if state is not None:
+                tracing[command.shell] = state and _is_at_top_level(command)
+
+        if tracing.get(command.shell):
+            yield command
+
+
+def _xtrace(arguments: Sequence[str]) -> bool | None:
+    return option_state(arguments, "x", "xtrace")
+
+
+def _is_at_top_level(command: Command) -> bool:
+    """Whether a command runs whenever its shell gets that far. The script of an ``sh -c`` is a block itself."""
+    top_level = 1 if command.shell else 0
+    return len(command.blocks) == top_level and command.before not in {"&&", "||"}
 
 
 def _repeats(test: Command) -> bool | None:
     """Returns the result of a test with which its loop continues; None if the test does not end a loop."""
     if test.keyword in {"while", "until"}:
         if test.operator != ";":
-            return None
+            return None  # the condition has further parts
         return test.keyword == "while"
 
-    if (
-        test.next
-        and test.next.program == "break"
-        and (test.keyword == "if") == (test.operator == ";")
-    ):
+    # `if TEST; then break`, `TEST && break` or `TEST || break`.
+    is_followed_by_break = test.next is not None and test.next.program == "break"
+    is_whole_condition = (test.keyword == "if") == (test.operator == ";")
+    if is_followed_by_break and is_whole_condition:
         return test.operator == "||"
     return None
 
 
+def _constant_result(test: Command) -> bool | None:
+    """Returns the result of a test that compares an expression with itself; None for any other command."""
+    operands = [_normalized(operand) for operand in test.condition]
+    is_negated = test.is_negated
+    if operands[:1] == ["!"]:
+        operands = operands[1:]
+        is_negated = not is_negated
+    if len(operands) != 3:
+        return None
+
+    left, operator, right = operands
+    if left != right or "$" not in left or operator not in _FOR_EQUAL_OPERANDS:
+        return None
+    return _FOR_EQUAL_OPERANDS[operator] != is_negated
+
+
+def _normalized(operand: str) -> str:
+    """Removes what differs between the spellings of one expression: backticks, quotes, brackets and spaces."""
+    without_backticks = re.sub("`(.*?)`", r"$\1", operand)
+    return re.sub(r"[\s\"'(){}]", "", without_backticks)
+
+
 @lint_rule(mistakes.ENDLESS, images=ALL_IMAGES)
 def endless_loops(container: Container) -> Iterator[Finding]:
-    """A loop waits for a value to change, but reads it on both sides of its comparison."""
+    """Reports a loop that waits for a value to change, but reads it on both sides of its comparison."""
     for script in container.scripts:
         for command in script.commands:
-            operands = [
-                re.sub(r"[\s\"'(){}]", "", re.sub("`(.*?)`", r"$\1", a)) for a in command.condition
-            ]
-            is_negated = command.is_negated != (operands[:1] == ["!"])
-            left, operator, right = (
-                operands[-3:] if len(operands) == 3 + (operands[:1] == ["!"]) else ("", "", "")
-            )
-            is_constant = left == right and "$" in left and operator in _FOR_EQUAL_OPERANDS
-            if not is_constant or command.before in {"&&", "||"}:
+            result = _constant_result(command)
+            if result is None or command.before in {"&&", "||"}:
                 continue
-            if _repeats(command) is (_FOR_EQUAL_OPERANDS[operator] != is_negated):
+
+            if _repeats(command) is result:
                 effect = "it ends only if the value changes between the two evaluations"
                 message = f"a loop compares an expression with itself, so {effect}"
                 remedy = "save the old value in a variable before the operation starts, and compare with that variable"

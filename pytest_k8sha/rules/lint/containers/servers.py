@@ -27,8 +27,11 @@ _MEMBER = re.compile(
 
 def has_unseen_init_scripts(container: Container) -> bool:
     """Whether the entrypoint may run scripts that the linter does not have."""
-    mounts = [mount for mount in container.mounts if is_within(mount.path, INIT_SCRIPTS)]
-    return any(not any(file.mount is mount for file in container.files) for mount in mounts)
+    for mount in container.mounts:
+        is_seen = any(file.mount is mount for file in container.files)
+        if is_within(mount.path, INIT_SCRIPTS) and not is_seen:
+            return True
+    return False
 
 
 @lint_rule(mistakes.IGNORED, mistakes.DATA_DIRECTORY, mistakes.REPLICATION, images=ALL_IMAGES)

@@ -44,31 +44,33 @@ def setting(
 ) -> Setting | None:
     """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
     ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
-    settings = (
-        [Setting(variable, value, container.location / "env")]
-        if (value := container.value(variable))
-        else []
-    )
-    named_files = (
-        f
-        for f in container.files
-        if any(f.path in argument for argument, _ in container.command_line)
-    )
-    for file in (*files, *named_files):
-        lines = ((number, _LINE.match(line)) for number, line in enumerate(file.code.split("\n")))
-        settings += [
-            Setting(match[1], match[2].strip(), file.location.at_line(n))
-            for n, match in lines
-            if match
-        ]
+    settings = []
+    value = container.value(variable)
+    if value:
+        settings.append(Setting(variable, value, container.location / "env"))
+
+    for file in (*files, *_files_on_command_line(container)):
+        settings += _settings_in(file)
+    settings += flags(container)
 
     keys = {_key(name) for name in names}
-    settings = [
-        item
-        for item in (*settings, *flags(container))
-        if item.name == variable or _key(item.name) in keys
-    ]
-    return settings[-1] if settings else None
+    for item in reversed(settings):
+        if item.name == variable or _key(item.name) in keys:
+            return item
+    return None
+
+
+def _files_on_command_line(container: Container) -> Iterator[File]:
+    for file in container.files:
+        if any(file.path in argument for argument, _ in container.command_line):
+            yield file
+
+
+def _settings_in(file: File) -> Iterator[Setting]:
+    for number, line in enumerate(file.code.split("\n")):
+        match = _LINE.match(line)
+        if match:
+            yield Setting(match[1], match[2].strip(), file.location.at_line(number))
 
 
 def _key(name: str) -> str:

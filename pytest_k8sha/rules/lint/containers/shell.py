@@ -1,5 +1,30 @@
 """Turns a shell script into the simple commands that it runs, with the parser tree-sitter-bash. Nothing is run.
 
+The rules do not see a syntax tree. They get a flat list of `Command`, and each command knows its surroundings::
+
+    for url in $URLS; do
+      curl -f "$url" | grep ok || echo failed
+    done
+    if [ $? -ne 0 ]; then exit 1; fi
+
+    argv                  before  operator  keyword  blocks
+    for url in $URLS              ;
+    curl -f $url          ;       |                  do
+    grep ok               |       ||                 do
+    echo failed           ||      ;                  do
+    (done)                ;       ;
+    [ $? -ne 0 ]          ;       ;         if
+    exit 1                ;       ;                  then
+    (fi)                  ;       ;
+
+- ``before`` and ``operator`` are the operators on either side of a command. A line break counts as ``;``.
+- ``keyword`` marks the commands of a condition.
+- ``blocks`` says what a command is nested in: ``then``, ``else`` or ``case`` for a branch, ``do`` for the body of a
+  loop, ``function``, ``$(`` for a substitution, and ``{`` for a group. A group after ``&&`` or ``||`` has that
+  operator instead.
+- The end of a compound command, such as ``done``, is a command without arguments. It carries the pipe or the
+  redirection of the whole block.
+
 The ways to write one thing give the same commands: a function with one call stands where it is called, the script of
 ``sh -c`` follows that command, and a variable that has one literal value is replaced.
 """
@@ -48,6 +73,7 @@ _WRAPPER_OPTION = re.compile(
 )
 _VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})", re.ASCII)
 _BARE_NAME = re.compile(r"(?<![\w$])(?<!\$\{)\w+|(?<=\$\{)\w+(?=:?=)")
+_INDENTED_VARIABLE = re.compile(r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])")
 _SIMPLE = frozenset(
     {"command", "declaration_command", "unset_command", "test_command", "variable_assignments"}
 )
@@ -106,12 +132,19 @@ class Command:
         return self.argv[0].rpartition("/")[2] if self.argv else ""
 
     @property
+    def is_end_of_block(self) -> bool:
+        """Whether it runs nothing, and stands for a word such as ``fi`` or ``done``."""
+        return not self.arguments and not self.assignments
+
+    @property
     def pipeline(self) -> list[Command]:
         """This command, and those that its output is piped to."""
         commands = [self]
-        while (last := commands[-1].writer).operator == "|" and last.next:
-            commands.append(last.next)
-        return commands
+        while True:
+            writer = commands[-1].writer
+            if writer.operator != "|" or not writer.next:
+                return commands
+            commands.append(writer.next)
 
     @property
     def writer(self) -> Command:
@@ -139,7 +172,9 @@ class Command:
             for name in names:
                 if argument == name:
                     return following
-                if argument.startswith(prefix := f"{name}=" if name.startswith("--") else name):
+
+                prefix = f"{name}=" if name.startswith("--") else name
+                if argument.startswith(prefix):
                     return argument.removeprefix(prefix).removeprefix("=")
         return ""
 
@@ -151,14 +186,15 @@ class Command:
 
 
 def unwrap(arguments: list[str]) -> list[str]:
-    """Returns a command line without the wrappers at its start. ``command -v`` runs nothing."""
+    """Returns a command line without the wrappers at its start."""
     start = 0
-    while (
-        start < len(arguments)
-        and (operands := _WRAPPERS.get(arguments[start].rpartition("/")[2])) is not None
-    ):
-        if arguments[start : start + 2] in (["command", "-v"], ["command", "-V"]):
+    while start < len(arguments):
+        operands = _WRAPPERS.get(arguments[start].rpartition("/")[2])
+        if operands is None:
             break
+        if arguments[start : start + 2] in (["command", "-v"], ["command", "-V"]):
+            break  # it only looks the program up
+
         start += 1 + operands
         while start < len(arguments) and _WRAPPER_OPTION.fullmatch(arguments[start]):
             start += 1
@@ -169,9 +205,9 @@ def shell_options(argv: Sequence[str]) -> tuple[list[str], bool]:
     """Returns the options on the command line of a shell, and whether the argument after them is a script."""
     options: list[str] = []
     for argument in argv[1:]:
-        if argument[:1] not in {"-", "+"} and not (
-            options and re.fullmatch(r"[-+]\w*o", options[-1])
-        ):
+        # Such as pipefail in `-eo pipefail`.
+        is_value_of_option = options and re.fullmatch(r"[-+]\w*o", options[-1])
+        if not argument.startswith(("-", "+")) and not is_value_of_option:
             return options, any(re.fullmatch(r"-\w*c\w*", option) for option in options)
         options.append(argument)
     return options, False
@@ -200,6 +236,8 @@ class _Context:
 
 
 class _Reader:
+    """Walks the syntax tree of one script, and collects its commands."""
+
     def __init__(
         self, text: str, environment: Iterable[tuple[str, str]] = (), length: int = MAX_LENGTH
     ) -> None:
@@ -211,6 +249,7 @@ class _Reader:
         self.text, self.root, nodes = shell_syntax.parse(text)
         self.commands: list[Command] = []
         self.last: Command | None = None
+        # How often each name occurs without a $. Any such occurrence may assign the variable.
         self.mentions = Counter(_BARE_NAME.findall(text))
         self.environment = [(name, value) for name, value in environment if not self.mentions[name]]
         self.values = {
@@ -283,6 +322,7 @@ class _Reader:
     def compound(
         self, node: Node, children: Sequence[Node], inner: _Context, outer: _Context
     ) -> None:
+        """Reads a compound command, and adds the command that stands for its end."""
         end = Command()
         if node.type.endswith("for_statement"):
             head = self.add(node, outer)
@@ -306,7 +346,8 @@ class _Reader:
         command.end = context.end
         command.shell = context.shell
         if self.last:
-            self.last.next, command.before = command, self.last.operator
+            self.last.next = command
+            command.before = self.last.operator
 
         self.commands.append(command)
         self.last = command
@@ -337,7 +378,9 @@ class _Reader:
         self.inner_script(command, node, context)
 
     def remember(self, command: Command) -> None:
-        """A variable keeps its value within its block if nothing else names it, as ``read`` or ``for`` would."""
+        """Records the literal values that a command assigns.
+
+        A variable keeps its value within its block if nothing else names it, as ``read`` or ``for`` would."""
         pairs = [] if command.arguments else list(command.assignments.items())
         if command.arguments[:1] in (["export"], ["readonly"]):
             pairs = [argument.partition("=")[::2] for argument in command.arguments[1:]]
@@ -348,6 +391,7 @@ class _Reader:
         }
 
     def inner_script(self, command: Command, node: Node, context: _Context) -> None:
+        """If a command is a shell with a script in ``-c`` or on its input, reads that script as a block after it."""
         argv = unwrap(command.arguments)
         options, has_script = shell_options(argv)
         reads_input = command.input and len(argv) == len(options) + 1
@@ -371,37 +415,46 @@ class _Reader:
         self.add(node, context, end)
 
     def redirect(self, node: Node, command: Command, context: _Context) -> None:
-        """The grammar puts the rest of a here-document's line inside its node."""
+        """Reads a redirection of a command. The grammar puts the arguments that follow it inside its node."""
         operator = next(child.type for child in node.children if not child.is_named)
         parts = [child for child in node.named_children if child.type != "file_descriptor"]
         if node.type == "heredoc_redirect":
-            command.arguments += self.arguments(
-                node.children_by_field_name("argument"), command, context
-            )
-            self.statements(
-                [child for child in node.children if not child.type.startswith("heredoc_")], context
-            )
-            for body in (part for part in parts if part.type == "heredoc_body"):
-                command.input = self.token(body, command.input_variables, context)
-                # The grammar misses a variable after an indentation.
-                if re.fullmatch(r"\w+", self.source(parts[0])):
-                    command.input_variables += re.findall(
-                        r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])", self.source(body)
-                    )
-
-            if command is self.last and command.input:
-                self.inner_script(command, node, context)
+            self.here_document(node, parts, command, context)
             return
 
         target = self.token(parts[0], command.input_variables, context) if parts else ""
+        is_standard_output = re.match(r"1?\D", self.source(node))
         if operator == "<<<":
             command.input = target
-        elif operator in {">", ">>", ">|", "&>", "&>>"} and re.match(r"1?\D", self.source(node)):
+        elif operator in {">", ">>", ">|", "&>", "&>>"} and is_standard_output:
             command.output = target
 
         command.arguments += self.arguments(parts[1:], command, context)
 
+    def here_document(
+        self, node: Node, parts: list[Node], command: Command, context: _Context
+    ) -> None:
+        """Reads a here-document. The grammar puts the rest of its line inside its node."""
+        arguments = node.children_by_field_name("argument")
+        command.arguments += self.arguments(arguments, command, context)
+
+        rest_of_line = [child for child in node.children if not child.type.startswith("heredoc_")]
+        self.statements(rest_of_line, context)
+
+        for part in parts:
+            if part.type != "heredoc_body":
+                continue
+
+            command.input = self.token(part, command.input_variables, context)
+            # The grammar misses a variable after an indentation. With a quoted delimiter, none is expanded.
+            if re.fullmatch(r"\w+", self.source(parts[0])):
+                command.input_variables += _INDENTED_VARIABLE.findall(self.source(part))
+
+        if command is self.last and command.input:
+            self.inner_script(command, node, context)
+
     def arguments(self, nodes: Iterable[Node], command: Command, context: _Context) -> list[str]:
+        """Returns the words among the nodes, and reads the redirections between them."""
         arguments: list[str] = []
         for node in nodes:
             if node.type.endswith("_redirect"):
@@ -409,8 +462,10 @@ class _Reader:
             elif node.type not in {"comment", "subshell"}:
                 text = self.token(node, command.variables, context)
                 source = self.source(node)
+                # The shell splits the value of a variable without quotes into words.
                 arguments += text.split() if _VARIABLE.fullmatch(source) else [text]
-                command.escaped += [text] if source.lstrip('"').startswith("\\$") else []
+                if source.lstrip('"').startswith("\\$"):
+                    command.escaped.append(text)
         return arguments
 
     def token(self, node: Node, variables: list[str], context: _Context) -> str:

@@ -62,15 +62,18 @@ def parse(text: str) -> tuple[str, Node, list[Node]]:
 
 
 def _tree(source: bytes) -> Node:
-    """On some broken texts, the parser reads ahead to the end at each word. It gets a limited number of reads."""
+    """Parses a text. On some broken texts, the parser reads ahead to the end at each word, so its reads are limited."""
     import tree_sitter_bash
     from tree_sitter import Language, Parser
 
     reads = count()
-    parser = Parser(Language(tree_sitter_bash.language()))
-    tree = parser.parse(
-        lambda offset, _: source[offset : offset + 256] if next(reads) < _MAX_READS else b""
-    )
+
+    def read(offset: int, _position: object) -> bytes:
+        if next(reads) >= _MAX_READS:
+            return b""
+        return source[offset : offset + 256]
+
+    tree = Parser(Language(tree_sitter_bash.language())).parse(read)
     if next(reads) > _MAX_READS:
         raise UnknownSyntax
     return tree.root_node
@@ -90,12 +93,13 @@ def _corrections(node: Node, text: str) -> Iterator[tuple[int, str]]:
 
 def tokens(node: Node) -> list[Node]:
     """Returns the words of a command. The grammar makes a tree of those of a test."""
-    is_tree = {"binary_expression", "unary_expression", "parenthesized_expression"}
-    return [
-        token
-        for child in node.children
-        for token in (tokens(child) if child.type in is_tree else [child])
-    ]
+    words = []
+    for child in node.children:
+        if child.type in {"binary_expression", "unary_expression", "parenthesized_expression"}:
+            words += tokens(child)
+        else:
+            words.append(child)
+    return words
 
 
 def has_list(node: Node) -> bool:

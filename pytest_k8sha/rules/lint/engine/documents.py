@@ -35,15 +35,19 @@ NOT_AN_OBJECT = Rule(
 
 
 def objects(root: Node) -> list[Node]:
-    """The objects of a document: itself, or the items of a list."""
+    """Returns the objects of a document: itself, or the items of a list."""
     kind = root.text("kind") or ""
     items = root.get("items")
-    if kind.endswith("List") and items is not None and isinstance(items.value, list):
-        nested = (
-            objects(item) if item.text("kind") == "List" else [item] for item in items.members
-        )
-        return [member for members in nested for member in members]
-    return [root]
+    if not kind.endswith("List") or items is None or not isinstance(items.value, list):
+        return [root]
+
+    result = []
+    for item in items.members:
+        if item.text("kind") == "List":
+            result += objects(item)
+        else:
+            result.append(item)
+    return result
 
 
 def version_and_kind(report: Report, root: Node) -> tuple[str, str] | None:

@@ -1,4 +1,13 @@
-"""Lint rules, which have stable ids, and findings, which have a line and a column."""
+"""Lint rules, which have stable ids, and findings, which have a line and a column.
+
+A rule makes a `LintFinding` in one of two ways, depending on what it reads:
+
+- A rule about what objects *mean* reads plain dictionaries, and so can also run on a cluster. It yields `Rule.failed`
+  with a cause code and a `FieldPath`, and the linter looks up the line. The rules that `lint_rule` declares do this.
+- A rule about how a file is *written* reads YAML nodes, and calls `Report.add`. It can point at a key or at its value,
+  attach the edits of ``--fix``, and keep a later rule from reporting the same node. The schema check of both linters
+  and the rules of ``k8sha chaos lint`` do this.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +33,13 @@ UNCHECKED = frozenset({"not-rendered", "no-manifests"})
 
 @dataclass(frozen=True)
 class FieldPath:
-    """A field of an object or of a parsed file. ``at / "spec" / 0`` returns a field below it. ``line`` counts from 0
-    within the field's text; None stands for the field itself."""
+    """The field of an object or of a parsed file that a finding is about. The linter derives its line from that::
+
+        containers = FieldPath(pod, ("spec", "containers"))
+        image = containers / 0 / "image"
+
+    ``line`` counts from 0 within the field's text; None stands for the field itself.
+    """
 
     obj: dict[str, Any]
     path: tuple[str | int, ...] = ()
@@ -55,7 +69,11 @@ class FieldPath:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Rule(str):
-    """A lint rule. Its ``id`` is stable and never reused. As a string, which `Finding.rule` holds, a rule is its id.
+    """A lint rule. Its ``id`` is stable and never reused. As a string, which `Finding.rule` holds, a rule is its id::
+
+        NO_BACKUP = Rule(
+            "EXA-001", "warning", "A cache without a backup", "Its data is lost with its pod.", "set spec.backup"
+        )
 
     ``fix`` describes what ``--fix`` does, and is empty if a person must decide. ``page`` is the rule's documentation,
     if that is not a section of a generated reference. An error of an LNT rule proves that something is broken: it is
@@ -91,35 +109,34 @@ class Rule(str):
     ) -> core.Finding:
         """Returns a violation with a cause code. ``remedy`` and ``severity`` replace those of the rule. The texts may
         name programs, variables, users and paths, but never quote a script or a value, which may contain a password."""
-        ref = (
-            ObjectRef.of(at.obj)
-            if "kind" in at.obj and isinstance(at.obj.get("metadata"), dict)
-            else None
-        )
-        path = "".join(
-            f"[{step}]" if isinstance(step, int) else f".{step}" for step in at.path
-        ).removeprefix(".")
-        location = core.Location(
-            path, at.file.name if at.file else "", 0 if at.line is None else at.line + 1, at
-        )
-        details: dict[str, Any] = {
-            "code": code,
-            "object": ref,
-            "location": location,
-            "severity": severity,
-        }
+        is_object = "kind" in at.obj and isinstance(at.obj.get("metadata"), dict)
+        ref = ObjectRef.of(at.obj) if is_object else None
+
+        file = at.file.name if at.file else ""
+        line = 0 if at.line is None else at.line + 1
+        location = core.Location(_dotted(at.path), file, line, at)
+
         return core.Finding(
-            str(ref or location.file),
+            str(ref or file),
             Verdict.FAILED,
             message,
             self,
             remedy or self.remedy,
-            **details,
+            code=code,
+            object=ref,
+            location=location,
+            severity=severity,
         )
 
     def finding(self, path: str, line: int, column: int, field: str, message: str) -> LintFinding:
         """Returns a finding with this rule's severity and remedy."""
         return LintFinding(path, line, column, self, self.severity, field, message, self.remedy)
+
+
+def _dotted(path: tuple[str | int, ...]) -> str:
+    """Formats the steps to a field, as in ``spec.containers[0].image``."""
+    steps = [f"[{step}]" if isinstance(step, int) else f".{step}" for step in path]
+    return "".join(steps).removeprefix(".")
 
 
 def without_indexes(path: str) -> str:
@@ -247,7 +264,8 @@ class LintFinding:
         return bool(self.edits)
 
     def as_dict(self) -> dict[str, Any]:
-        return {
+        """Returns the finding for JSON output. Keys that do not apply are left out."""
+        data: dict[str, Any] = {
             "path": self.path,
             "line": self.line,
             "column": self.column,
@@ -258,13 +276,20 @@ class LintFinding:
             "remedy": self.remedy,
             "documentation": self.rule.anchor,
             "fixable": self.fixable,
-            **({"code": self.code} if self.code else {}),
-            **({"object": self.object.as_dict()} if self.object else {}),
-            **({"id": self.id, "cause": self.cause, "broken": self.broken} if self.id else {}),
-            **({"own_severity": self.own_severity} if self.strict else {}),
-            **({"accepted": self.accepted} if self.accepted else {}),
-            **({} if self.new is None else {"new": self.new}),
         }
+        if self.code:
+            data["code"] = self.code
+        if self.object:
+            data["object"] = self.object.as_dict()
+        if self.id:
+            data.update(id=self.id, cause=self.cause, broken=self.broken)
+        if self.strict:
+            data["own_severity"] = self.own_severity
+        if self.accepted:
+            data["accepted"] = self.accepted
+        if self.new is not None:
+            data["new"] = self.new
+        return data
 
     def __str__(self) -> str:
         where = f"{self.path}:{self.line}:{self.column}" if self.line else self.path
@@ -298,15 +323,18 @@ class Report:
         severity: Severity | None = None,
         edits: tuple[Edit, ...] = (),
     ) -> None:
-        """Adds a finding at the value of ``node``, or at its key if ``key`` is set."""
-        (line, column), name = (0, 0), ""
+        """Adds a finding at the value of ``node``, or at its key if ``key`` is set. Without a node, the finding is
+        about the whole file."""
+        place = (0, 0)
+        name = ""
         if node is not None:
-            (line, column), name = node.key_place if key else node.place, node.field
+            place = node.key_place if key else node.place
+            name = node.field
 
         severity = severity or rule.severity
         remedy = remedy or rule.remedy
         self.findings.append(
-            LintFinding(self.path, line, column, rule, severity, name, message, remedy, edits)
+            LintFinding(self.path, *place, rule, severity, name, message, remedy, edits)
         )
 
     def excuse(self, node: Node, name: str) -> None:

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
     from pytest_k8sha.rules.lint.engine.result import LintResult
 
+_SEVERITIES = ("error", "warning", "note")
+
 
 def line(text: str) -> str:
     """One line that cannot start a workflow command or an escape sequence. Spaces stay, because it may hold a path."""
@@ -38,28 +40,37 @@ def fixed_line(finding: LintFinding) -> str:
 
 def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]:
     """Yields each finding with its remedy, then a summary line."""
-    yield from map(fixed_line, fixed)
+    for finding in fixed:
+        yield fixed_line(finding)
+
     for finding in result.findings:
         yield line(str(finding))
         yield line(remedy_line(finding))
 
-    totals = ((severity, result.count(severity)) for severity in ("error", "warning", "note"))
-    counts = ", ".join(
-        f"{count} {severity}{'' if count == 1 else 's'}" for severity, count in totals
-    )
-    files = f"{result.files} file{'' if result.files == 1 else 's'}"
-    allowed = f", {len(result.allowed)} allowed by comments" if result.allowed else ""
-    allowed += f", {len(result.accepted)} accepted by exceptions" if result.accepted else ""
-    yield f"{counts}{allowed} in {result.objects} {result.subject}{'' if result.objects == 1 else 's'} in {files}"
+    totals = [counted(result.count(severity), severity) for severity in _SEVERITIES]
+    if result.allowed:
+        totals.append(f"{len(result.allowed)} allowed by comments")
+    if result.accepted:
+        totals.append(f"{len(result.accepted)} accepted by exceptions")
+
+    objects = counted(result.objects, result.subject)
+    yield f"{', '.join(totals)} in {objects} in {counted(result.files, 'file')}"
+
+
+def counted(count: int, noun: str) -> str:
+    """Returns a number with a regular noun, such as ``1 file`` or ``2 files``."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def as_dict(result: LintResult, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
+    """Returns the result for JSON output."""
+    totals = {severity: result.count(severity) for severity in _SEVERITIES}
     return {
         "tool": result.tool,
         "version": __version__,
         "files": result.files,
         "objects": result.objects,
-        "totals": {severity: result.count(severity) for severity in ("error", "warning", "note")},
+        "totals": totals,
         "exit_code": result.exit_code,
         "allowed": [finding.as_dict() for finding in result.allowed],
         "findings": [finding.as_dict() for finding in result.findings],
@@ -72,14 +83,12 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
     ``catalogue`` has the rules of the findings, by default ``result.catalogue()``."""
     catalogue = catalogue or result.catalogue()
     index = {rule.id: number for number, rule in enumerate(catalogue)}
-    results = [_result(finding, index[finding.rule.id]) for finding in result.findings]
-    in_source = {"suppressions": [{"kind": "inSource"}]}
-    results += [
-        {**_result(finding, index[finding.rule.id]), **in_source} for finding in result.allowed
-    ]
+    results = [_sarif_result(finding, index[finding.rule.id]) for finding in result.findings]
+    for finding in result.allowed:
+        results.append(_sarif_result(finding, index[finding.rule.id], {"kind": "inSource"}))
     for finding in result.accepted:
         suppression = {"kind": "external", "status": "accepted", "justification": finding.accepted}
-        results.append({**_result(finding, index[finding.rule.id]), "suppressions": [suppression]})
+        results.append(_sarif_result(finding, index[finding.rule.id], suppression))
 
     invocation: dict[str, Any] = {
         # GitHub rejects the log of an unsuccessful run, so one unreadable file must not hide the other findings.
@@ -89,15 +98,16 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
     if len(results) > MAX_RESULTS:
         message = f"only the {MAX_RESULTS:,} most severe of {len(results):,} findings are listed"
         invocation["toolExecutionNotifications"] = [sarif_notification("warning", message)]
-        levels = ("error", "warning", "note")
-        results.sort(key=lambda entry: (bool(entry["suppressions"]), levels.index(entry["level"])))
+        results.sort(
+            key=lambda entry: (bool(entry["suppressions"]), _SEVERITIES.index(entry["level"]))
+        )
         del results[MAX_RESULTS:]
 
-    rules = [_rule(rule) for rule in catalogue]
+    rules = [_sarif_rule(rule) for rule in catalogue]
     return sarif_log(result.tool, rules, invocation, results, columnKind="unicodeCodePoints")
 
 
-def _rule(rule: Rule) -> dict[str, Any]:
+def _sarif_rule(rule: Rule) -> dict[str, Any]:
     return sarif_rule(
         rule.id,
         title=rule.title,
@@ -108,7 +118,28 @@ def _rule(rule: Rule) -> dict[str, Any]:
     )
 
 
-def _result(finding: LintFinding, index: int) -> dict[str, Any]:
+def _sarif_result(
+    finding: LintFinding, index: int, suppression: dict[str, str] | None = None
+) -> dict[str, Any]:
+    """Returns the SARIF result of a finding. ``index`` is the position of its rule in the log."""
+    message = f"{finding.field}: {finding.message}" if finding.field else finding.message
+    result: dict[str, Any] = {
+        "ruleId": finding.rule.id,
+        "ruleIndex": index,
+        "level": finding.severity,
+        "message": {"text": f"{message}. Remedy: {finding.remedy}."},
+        "locations": [_sarif_location(finding)],
+        # In SARIF, a missing list means that nothing is known about suppressions.
+        "suppressions": [suppression] if suppression else [],
+    }
+    if finding.new is not None:
+        result["baselineState"] = "new" if finding.new else "unchanged"
+    if finding.object:
+        result["properties"] = {"object": finding.object.as_dict()}
+    return result
+
+
+def _sarif_location(finding: LintFinding) -> dict[str, Any]:
     physical: dict[str, Any] = {"artifactLocation": {"uri": quote(finding.path.replace("\\", "/"))}}
     if finding.line:
         physical["region"] = {"startLine": finding.line, "startColumn": finding.column}
@@ -116,16 +147,4 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
     location: dict[str, Any] = {"physicalLocation": physical}
     if finding.field:
         location["logicalLocations"] = [{"fullyQualifiedName": finding.field}]
-
-    message = f"{finding.field}: {finding.message}" if finding.field else finding.message
-    return {
-        "ruleId": finding.rule.id,
-        "ruleIndex": index,
-        "level": finding.severity,
-        "message": {"text": f"{message}. Remedy: {finding.remedy}."},
-        "locations": [location],
-        # In SARIF, a missing list means that nothing is known about suppressions.
-        "suppressions": [],
-        **({} if finding.new is None else {"baselineState": "new" if finding.new else "unchanged"}),
-        **({"properties": {"object": finding.object.as_dict()}} if finding.object else {}),
-    }
+    return location

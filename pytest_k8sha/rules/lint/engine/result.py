@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, ClassVar
 
 from pytest_k8sha.rules.lint.engine.documents import UNREADABLE
@@ -61,28 +61,32 @@ def apart_by_comments(
     findings: list[LintFinding], lines: list[str]
 ) -> tuple[list[LintFinding], list[LintFinding]]:
     """Splits findings into those that remain and those that a comment allows. An unreadable file is never allowed."""
-    kept: list[LintFinding] = []
-    allowed: list[LintFinding] = []
+    allowed_on = cache(partial(_allowed_ids, lines))  # a long line can have many findings
 
-    @cache  # a long line can have many findings
-    def allowed_on(number: int) -> set[str]:
-        near = lines[max(number - 2, 0) : number] if number else []
-        # The line above counts only if it has nothing but the comment, which would otherwise apply to two lines.
-        comments = near[-1:] + [above for above in near[:-1] if above.lstrip().startswith("#")]
-        return {
-            id_
-            for line in comments
-            if (match := _ALLOW.search(line))
-            for id_ in re.findall(_ID, match[1])
-        }
-
+    kept = []
+    allowed = []
     for finding in findings:
-        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule not in {
-            UNREADABLE,
-            "LNT-001",
-        }
-        (allowed if is_allowed else kept).append(finding)
+        is_unreadable = finding.rule in {UNREADABLE, "LNT-001"}
+        if finding.rule.id in allowed_on(finding.line) and not is_unreadable:
+            allowed.append(finding)
+        else:
+            kept.append(finding)
     return kept, allowed
+
+
+def _allowed_ids(lines: list[str], number: int) -> set[str]:
+    """Returns the ids of the rules that comments allow on a line, counted from 1."""
+    near = lines[max(number - 2, 0) : number]
+    # The line above counts only if it has nothing but the comment, which would otherwise apply to two lines.
+    if len(near) == 2 and not near[0].lstrip().startswith("#"):
+        del near[0]
+
+    ids = set()
+    for line in near:
+        comment = _ALLOW.search(line)
+        if comment:
+            ids.update(re.findall(_ID, comment[1]))
+    return ids
 
 
 def split(text: str) -> tuple[list[str], str]:

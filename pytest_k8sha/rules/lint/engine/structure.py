@@ -276,15 +276,21 @@ def _text(report: Report, node: Node, value: str, shape: Shape) -> None:
 
 
 def _range(report: Report, node: Node, shape: Shape) -> None:
-    low = shape.low
-    high = shape.high
-    value = node.value
-    too_low = low is not None and (value <= low if shape.above else value < low)
-    if too_low or (high is not None and value > high):
-        bounds = (
-            [f"{'more than' if shape.above else 'at least'} {low:g}"] if low is not None else []
-        )
-        bounds += [f"at most {high:g}"] if high is not None else []
+    """Reports a number that is outside the bounds of its schema."""
+    bounds = []
+    is_outside = False
+    if shape.low is not None and shape.above:
+        bounds.append(f"more than {shape.low:g}")
+        is_outside = node.value <= shape.low
+    elif shape.low is not None:
+        bounds.append(f"at least {shape.low:g}")
+        is_outside = node.value < shape.low
+
+    if shape.high is not None:
+        bounds.append(f"at most {shape.high:g}")
+        is_outside = is_outside or node.value > shape.high
+
+    if is_outside:
         report.add(RANGE, node, f"{node.raw} is out of range: {' and '.join(bounds)}")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -115,46 +115,60 @@ def evaluate(
     counts: Mapping[tuple[Kind, str], int],
     result: Evaluation,
 ) -> None:
-    """The relations of a Pod also apply to pod templates."""
-    roots: dict[Kind, list[tuple[Manifest, Field]]] = defaultdict(list)
-    for manifest in applied.manifests:
-        kind = (manifest.group, manifest.kind)
-        root = Field(manifest.data, FieldPath(manifest.data))
-        roots[kind].append((manifest, root))
-        path = TEMPLATES.get(kind)
-        if path:
-            roots["", "Pod"] += [(manifest, template) for template in find(root, ".".join(path))]
-
+    """Applies the declared relations to a set, and adds what it finds to ``result``."""
+    roots = _roots_by_kind(applied)
     links: list[Link] = []
     for kinds, relations in declared:
         for relation in relations:
-            fields = [
-                (m, match)
-                for kind in kinds
-                for m, root in roots[kind]
-                for match in find(root, relation.at)
-            ]
+            fields = list(_fields_at(roots, kinds, relation.at))
             if isinstance(relation, Reference):
-                links += filter(None, (Link.of(relation, *each) for each in fields))
+                for manifest, match in fields:
+                    link = Link.of(relation, manifest, match)
+                    if link:
+                        links.append(link)
             elif isinstance(relation, Claim):
                 _claims(relation, fields, result)
             else:
                 _amounts(relation, [match for _, match in fields], result)
 
-    resolver = Resolver(applied, links, counts)
+    # References come last, because whether one is a mistake depends on all the others.
+    _resolve(links, Resolver(applied, links, counts), result)
+
+
+def _roots_by_kind(applied: ManifestSet) -> dict[Kind, list[tuple[Manifest, Field]]]:
+    """Returns the fields at which the paths of each kind start. The relations of a Pod also apply to pod templates."""
+    roots: dict[Kind, list[tuple[Manifest, Field]]] = defaultdict(list)
+    for manifest in applied.manifests:
+        kind = (manifest.group, manifest.kind)
+        root = Field(manifest.data, FieldPath(manifest.data))
+        roots[kind].append((manifest, root))
+
+        path = TEMPLATES.get(kind)
+        if path:
+            roots["", "Pod"] += [(manifest, template) for template in find(root, ".".join(path))]
+    return roots
+
+
+def _fields_at(
+    roots: Mapping[Kind, list[tuple[Manifest, Field]]], kinds: Sequence[Kind], path: str
+) -> Iterator[tuple[Manifest, Field]]:
+    for kind in kinds:
+        for manifest, root in roots.get(kind, ()):
+            for match in find(root, path):
+                yield manifest, match
+
+
+def _resolve(links: list[Link], resolver: Resolver, result: Evaluation) -> None:
     for link in links:
         problems = list(resolver.problems(link))
         for problem in problems:
             result.add(link.reference, link.field.at, problem, str(link.field.value))
 
-        is_elsewhere = (link.kind, link.name) in counts
+        is_in_other_set = (link.kind, link.name) in resolver.counts
+        may_be_missing = link.is_custom and not is_in_other_set and not link.is_built_in
         if problems or resolver.targets(link):
             result.checked.append(link.source.data)
-        elif (
-            link.is_custom
-            and resolver.of_kind[link.kind]
-            and not (is_elsewhere or link.is_built_in)
-        ):
+        elif may_be_missing and resolver.of_kind[link.kind]:
             result.unresolved.append(link)
 
 
@@ -255,54 +269,63 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
 
 
 def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
-    zero_is_limit = limit.zero_is_limit or limit.defaults[1] == 0
+    """Reports the fields in which the value ``limit.less`` is not less than ``limit.than``."""
+    low_default, high_default = limit.defaults
+    zero_is_limit = limit.zero_is_limit or high_default == 0
     for root in fields:
-        operands = (
-            _operand(root, *each)
-            for each in zip((limit.less, limit.than), limit.defaults, strict=True)
-        )
-        (low, less, low_at), (high, than, high_at) = operands
-        if (
-            low is None
-            or high is None
-            or (high == 0 and not zero_is_limit)
-            or not (at := low_at or high_at)
-        ):
+        low, low_text, low_at = _operand(root, limit.less, low_default)
+        high, high_text, high_at = _operand(root, limit.than, high_default)
+        at = low_at or high_at
+        if low is None or high is None or at is None:
             continue
+        if high == 0 and not zero_is_limit:
+            continue  # zero turns the limit off
 
         result.checked.append(at.obj)
-        if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):
-            less = less if limit.factor == 1 else f"{limit.factor:g} times {less}"
-            message = f"{than} is {'less' if limit.or_equal else 'not more'} than {less}, so {limit.effect}"
-            changes = (
-                ("raise the first value", limit.than),
-                ("lower the second value", limit.less),
-            )
-            remedy = ", or ".join(change for change, path in changes if not path[0].isdecimal())
-            code = (
-                f"contradiction:{next(step for step in reversed(at.path) if isinstance(step, str))}"
-            )
-            result.add(limit, at, (code, message, remedy))
+        scaled = low * limit.factor
+        if scaled > high or (scaled == high and not limit.or_equal):
+            result.add(limit, at, _contradiction(limit, low_text, high_text, at))
+
+
+def _contradiction(limit: Limit, low: str, high: str, at: FieldPath) -> tuple[str, str, str]:
+    """Returns the cause code, message and remedy for a violated limit."""
+    keys = [step for step in at.path if isinstance(step, str)]
+    code = f"contradiction:{keys[-1]}"
+
+    if limit.factor != 1:
+        low = f"{limit.factor:g} times {low}"
+    comparison = "less" if limit.or_equal else "not more"
+    message = f"{high} is {comparison} than {low}, so {limit.effect}"
+
+    # An operand that starts with a digit is a constant, which the user cannot change.
+    changes = []
+    if not limit.than[0].isdecimal():
+        changes.append("raise the first value")
+    if not limit.less[0].isdecimal():
+        changes.append("lower the second value")
+    return code, message, ", or ".join(changes)
 
 
 def _quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> None:
+    """Reports an even number of voting members. With ``shared_by``, several objects form one quorum."""
     groups: dict[object, list[Field]] = defaultdict(list)
     for index, match in enumerate(fields):
         obj = match.at.obj
-        key = (
-            (_text(obj, "metadata.namespace"), _text(obj, quorum.shared_by))
-            if quorum.shared_by
-            else index
-        )
-        groups[key].append(match)
         result.checked.append(obj)
+        if quorum.shared_by:
+            groups[_text(obj, "metadata.namespace"), _text(obj, quorum.shared_by)].append(match)
+        else:
+            groups[index].append(match)
 
     for members in groups.values():
-        sizes = (
-            len(match.value) if isinstance(match.value, list) else match.value for match in members
-        )
-        count = sum(size for size in sizes if isinstance(size, int))
+        count = sum(_number_of_members(match.value) for match in members)
         if count > 0 and count % 2 == 0:
             message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
             better = count + 1 if count < 6 else count - 1  # some operators refuse 7 or 9
             result.add(quorum, members[0].at, ("even-quorum", message, f"run {better}"))
+
+
+def _number_of_members(value: object) -> int:
+    if isinstance(value, list):
+        return len(value)
+    return value if isinstance(value, int) else 0

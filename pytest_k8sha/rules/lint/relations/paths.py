@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from functools import cache
-from itertools import takewhile
 from typing import Any, NamedTuple
 
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -46,11 +45,15 @@ def find(root: Field, path: str) -> Iterator[Field]:
 @cache
 def _with_first_keys(path: str) -> list[tuple[list[str], list[str]]]:
     """Returns the keys before the first list of each alternative, with all of its steps."""
-    keys = (
-        [key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)]
-        for steps in alternatives(path)
-    )
-    return list(zip(keys, alternatives(path), strict=True))
+    result = []
+    for steps in alternatives(path):
+        first_keys = []
+        for step in steps:
+            if step.startswith("["):
+                break
+            first_keys.append(step.strip("'"))
+        result.append((first_keys, steps))
+    return result
 
 
 def _matches(root: _Match, path: str) -> Iterator[_Match]:
@@ -71,6 +74,7 @@ def _matches(root: _Match, path: str) -> Iterator[_Match]:
 
 
 def _children(parent: _Match, step: str) -> list[_Match]:
+    """Returns what one step leads to. A step is a key, or a condition in brackets for the items of a list."""
     value, at, _ = parent
     if step[0] != "[":
         key = step.strip("'")
@@ -78,19 +82,27 @@ def _children(parent: _Match, step: str) -> list[_Match]:
             return [(value[key], (*at, key), value)]
         return []
 
-    items = (
-        [(item, (*at, index), {}) for index, item in enumerate(value)]
-        if isinstance(value, list)
-        else [parent]
-    )
+    # On anything but a list, the condition applies to the value itself.
+    items = [parent]
+    if isinstance(value, list):
+        items = [(item, (*at, index), {}) for index, item in enumerate(value)]
+
     condition = step[1:-1]
-    if condition.startswith("--"):
-        flags = ((str(item).partition("="), location) for item, location, _ in items)
-        return [(text, location, {}) for (flag, _, text), location in flags if flag == condition]
     if not condition:
         return items
-
+    if condition.startswith("--"):
+        return _flag_values(items, condition)
     return [item for item in items if _holds(item, condition)]
+
+
+def _flag_values(arguments: list[_Match], flag: str) -> list[_Match]:
+    """Returns the value of each argument of the form ``--flag=value``."""
+    values: list[_Match] = []
+    for argument, location, _ in arguments:
+        name, _, value = str(argument).partition("=")
+        if name == flag:
+            values.append((value, location, {}))
+    return values
 
 
 def _holds(item: _Match, condition: str) -> bool:

@@ -91,14 +91,13 @@ def _namespace(manifest: Manifest) -> str:
 
 
 def _spellings(name: str) -> set[str]:
-    """Two names share a result if they differ in separators, or in one letter of a word that has at least four."""
-    positions = (
-        index for token in re.finditer("[a-zA-Z]{4,}", name) for index in range(*token.span())
-    )
-    return {
-        re.sub("[-_.]", "", text).lower()
-        for text in (name, *(name[:i] + name[i + 1 :] for i in positions))
-    }
+    """Returns variants of a name, by which similar names are found. Two names share one if they differ in separators,
+    or in one letter of a word that has at least four."""
+    variants = [name]
+    for word in re.finditer("[a-zA-Z]{4,}", name):
+        for index in range(*word.span()):
+            variants.append(name[:index] + name[index + 1 :])
+    return {re.sub("[-_.]", "", variant).lower() for variant in variants}
 
 
 class Resolver:
@@ -132,20 +131,31 @@ class Resolver:
     def problems(self, link: Link) -> Iterator[Problem]:
         """Yields what is wrong with a reference, as far as the manifests show it."""
         key = (link.kind, link.name)
-        effect = link.reference.effect
         if self.counts.get(key, 0) > len(self.named[key]):
+            return  # its target may be in a file that is linted separately
+
+        targets = self.targets(link)
+        has_conditions = link.reference.requires or link.reference.excludes
+        if len(targets) == 1 and has_conditions:
+            yield from _unmet(link, targets[0])
+        elif len(targets) == 1:
+            yield from _misuses(link, targets[0])
+        elif not targets and not has_conditions:
+            yield from self._missing_target(link)
+
+    def _missing_target(self, link: Link) -> Iterator[Problem]:
+        if not self.applied.complete or link.is_built_in:
             return
-        if link.reference.requires or link.reference.excludes:
-            yield from _unmet(link, targets[0]) if len(targets := self.targets(link)) == 1 else ()
-        elif targets := self.targets(link):
-            yield from _misuses(link, targets[0]) if len(targets) == 1 else ()
-        elif self.applied.complete and not link.is_built_in and (sign := self._sign(link)):
-            where = f" in {link.namespace}" if link.namespace else ""
-            message = (
-                f"it refers to {link.kind[1]} {link.name}{where}, but the manifests have {sign[1]}"
-            )
-            remedy = f"correct the reference, or create the {link.kind[1]}{where}"
-            yield sign[0], f"{message}; unless it is created elsewhere, {effect}", remedy
+        sign = self._sign(link)
+        if sign is None:
+            return
+
+        code, instead = sign
+        _, kind = link.kind
+        where = f" in {link.namespace}" if link.namespace else ""
+        message = f"it refers to {kind} {link.name}{where}, but the manifests have {instead}"
+        remedy = f"correct the reference, or create the {kind}{where}"
+        yield code, f"{message}; unless it is created elsewhere, {link.reference.effect}", remedy
 
     def _sign(self, link: Link) -> tuple[str, str] | None:
         """Returns the cause code of a missing target, and what the manifests have instead."""

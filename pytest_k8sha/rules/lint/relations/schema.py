@@ -123,24 +123,21 @@ def kinds_in(text: str) -> tuple[Kind, ...]:
 
 @cache
 def read(file: Path) -> list[Declared]:
-    """Raises `EnvironmentFailure` if the file has an unknown or a missing key."""
+    """Reads a ``relations.yaml``. Raises `EnvironmentFailure` if the file has an unknown or a missing key."""
+    declared: list[Declared] = []
     try:
-        return [
-            (
-                kinds_in(kinds),
-                [
-                    _SECTIONS[name](**entry)
-                    for name, entries in sections.items()
-                    for entry in entries
-                ],
-            )
-            for kinds, sections in yaml_io.load(file.read_text()).items()
-        ]
+        for names, sections in yaml_io.load(file.read_text()).items():
+            kinds = kinds_in(names)
+            relations = []
+            for section, entries in sections.items():
+                relations += [_SECTIONS[section](**entry) for entry in entries]
+            declared.append((kinds, relations))
     except (AttributeError, KeyError, TypeError) as error:
         remedy = "correct the file, or upgrade or uninstall the package that provides it"
         raise EnvironmentFailure(
             f"invalid relations: {error}", value=str(file), remedy=remedy
         ) from error
+    return declared
 
 
 @cache
@@ -152,8 +149,12 @@ def _text_of(system: System) -> tuple[Path, str]:
 
 def declared_for(groups: Collection[str]) -> list[Declared]:
     """Returns the relations of Kubernetes, and those of each system whose file mentions one of the custom groups."""
-    texts = dict(map(_text_of, systems() if groups else ()))
-    mentioned = [
-        file for file, text in texts.items() if any(f".{group}" in text for group in groups)
-    ]
-    return [entry for file in (KUBERNETES, *mentioned) for entry in read(file)]
+    declared = list(read(KUBERNETES))
+    if not groups:
+        return declared
+
+    texts = dict(_text_of(system) for system in systems())
+    for file, text in texts.items():
+        if any(f".{group}" in text for group in groups):
+            declared += read(file)
+    return declared

@@ -12,12 +12,13 @@ from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, LintFinding, Report, Rule
 from pytest_k8sha.rules.lint.engine.shapes import Shape, from_openapi
 from pytest_k8sha.rules.lint.files import STDIN
-from pytest_k8sha.rules.lint.objects import CODES, Manifest
+from pytest_k8sha.rules.lint.validation import CODES
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 SCHEMA = Rule(
@@ -84,28 +85,32 @@ def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[Lint
         group = value_at(crd, "spec.group")
         kind = value_at(crd, "spec.names.kind")
         instances = [manifest for manifest in applied.of_kind(kind) if manifest.group == group]
+        if not instances:
+            continue
+
         try:
             served = {f"{group}/{v['name']}": v for v in crd["spec"]["versions"] if v.get("served")}
-            shapes = {version: _shape(served[version]) for version in served if instances}
+            shapes = {name: _shape(version) for name, version in served.items()}
         except (AttributeError, LookupError, TypeError):
-            # The schema of a definition is not validated.
+            continue  # the schema of a definition is not validated
+        if not shapes:
             continue
 
         (path,) = (manifest.path for manifest in applied.of_kind(KIND) if manifest.data is crd)
-        in_same_file = (
-            manifest
-            for manifest in instances
-            if manifest.path == path != STDIN and not manifest.source
-        )
-        first = next(in_same_file, None)
-        for manifest in instances if served else ():
-            yield (
-                manifest,
-                [
-                    *_violations(manifest, shapes),
-                    *([_same_file(manifest)] if manifest is first else []),
-                ],
-            )
+        first_in_same_file = _first_written_in(path, instances)
+        for manifest in instances:
+            findings = _violations(manifest, shapes)
+            if manifest is first_in_same_file:
+                findings.append(_same_file(manifest))
+            yield manifest, findings
+
+
+def _first_written_in(path: str, manifests: list[Manifest]) -> Manifest | None:
+    """Returns the first manifest of a file. Standard input and the output of Helm join several files."""
+    for manifest in manifests:
+        if manifest.path == path and path != STDIN and not manifest.source:
+            return manifest
+    return None
 
 
 def _same_file(manifest: Manifest) -> LintFinding:
@@ -146,6 +151,7 @@ def _as_enforced(schema: Any) -> Object:
 
 
 def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFinding]:
+    """Checks a custom resource against the schema of its version."""
     report = Report(manifest.path, api="its CustomResourceDefinition")
     shape = shapes.get(manifest.data["apiVersion"])
     if shape:
@@ -155,14 +161,19 @@ def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFindin
         remedy = f"write {' or '.join(shapes)}"
         report.add(SCHEMA, manifest.root.get("apiVersion"), message, remedy=remedy)
 
-    # A later step substitutes a variable.
-    variables = (
-        {node.field for node in manifest.root.walk() if "$" in (node.text() or "")}
-        if report.findings
-        else ()
-    )
-    return [
-        replace(
+    if not report.findings:
+        return []
+
+    with_variable = {node.field for node in manifest.root.walk() if "$" in (node.text() or "")}
+    violations = []
+    for finding in report.findings:
+        if finding.rule is structure.EMPTY:
+            continue
+        # A later step substitutes a variable. That may correct a value, but not an unknown field.
+        if finding.field in with_variable and finding.rule is not structure.UNKNOWN:
+            continue
+
+        violation = replace(
             finding,
             rule=SCHEMA,
             severity=SCHEMA.severity,
@@ -171,7 +182,5 @@ def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFindin
             edits=(),
             code=CODES.get(finding.rule, "invalid-value"),
         )
-        for finding in report.findings
-        if finding.rule is not structure.EMPTY
-        and (finding.field not in variables or finding.rule is structure.UNKNOWN)
-    ]
+        violations.append(violation)
+    return violations

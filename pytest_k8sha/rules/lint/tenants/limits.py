@@ -10,12 +10,12 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import combinations
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of, value_at
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.declarations import WholeSet, lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.tenancy.quota_scopes import scopes_of
 from pytest_k8sha.rules.workloads import pod_quotas
@@ -25,8 +25,8 @@ from pytest_k8sha.rules.workloads.workload import Workload
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.containers.pods import Scope
-    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.containers.pods import Pod, Scope
+    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 NOT_ENFORCED = Rule(
@@ -107,43 +107,48 @@ def limit_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a LimitRange, which may be part of a custom resource."""
     for index, item in enumerate(spec.get("limits") or []):
         location = at / "limits" / index
-        fields = {
-            key: {
-                name: parse(value)
-                for name, value in (item.get(key) or {}).items()
-                if is_quantity(value)
-            }
-            for key in (*_ASCENDING, "maxLimitRequestRatio")
-        }
+        fields = {key: _quantities(item.get(key)) for key in (*_ASCENDING, "maxLimitRequestRatio")}
+
         for key in ("default", "defaultRequest"):
             if item.get("type") == "Pod" and fields[key]:
                 message = f"the API server rejects {key} for the type Pod"
-                yield NOT_ENFORCED.failed(
-                    "pod-default", location / key, message, "move it to the type Container"
-                )
+                remedy = "move it to the type Container"
+                yield NOT_ENFORCED.failed("pod-default", location / key, message, remedy)
 
-        for low, high in combinations(_ASCENDING, 2):
-            for name in sorted(fields[low].keys() & fields[high].keys()):
-                if fields[low][name] > fields[high][name]:
-                    message = (
-                        f"the API server rejects it, because {low} of {name} is greater than {high}"
-                    )
-                    remedy = f"keep the order {' <= '.join(_ASCENDING)}"
-                    yield NOT_ENFORCED.failed(
-                        f"limits-out-of-order:{name}", location / low / name, message, remedy
-                    )
+        yield from _limits_out_of_order(fields, location)
+        if item.get("type") == "Container":
+            yield from _defaults_above_ratio(fields, location)
 
-        for name, ratio in fields["maxLimitRequestRatio"].items():
-            limit = (fields["default"] or fields["max"]).get(name)
-            request = fields["defaultRequest"].get(name)
-            if item.get("type") == "Container" and limit and request and limit / request > ratio:
-                code = f"defaults-exceed-ratio:{name}"
-                field = location / "maxLimitRequestRatio" / name
-                message = f"the default limit of {name} is {float(limit / request):g} times the default request, so "
-                message += "each container that gets both defaults is rejected"
-                yield NOT_ENFORCED.failed(
-                    code, field, message, "raise defaultRequest or the ratio, or lower default"
+
+def _quantities(resources: Object | None) -> dict[str, Any]:
+    """Parses the amount of each resource. Leaves out what is no quantity, such as a variable."""
+    return {name: parse(value) for name, value in (resources or {}).items() if is_quantity(value)}
+
+
+def _limits_out_of_order(fields: Object, at: FieldPath) -> Iterator[Finding]:
+    for low, high in combinations(_ASCENDING, 2):
+        for name in sorted(fields[low].keys() & fields[high].keys()):
+            if fields[low][name] > fields[high][name]:
+                code = f"limits-out-of-order:{name}"
+                message = (
+                    f"the API server rejects it, because {low} of {name} is greater than {high}"
                 )
+                remedy = f"keep the order {' <= '.join(_ASCENDING)}"
+                yield NOT_ENFORCED.failed(code, at / low / name, message, remedy)
+
+
+def _defaults_above_ratio(fields: Object, at: FieldPath) -> Iterator[Finding]:
+    for name, ratio in fields["maxLimitRequestRatio"].items():
+        limit = (fields["default"] or fields["max"]).get(name)
+        request = fields["defaultRequest"].get(name)
+        if limit and request and limit / request > ratio:
+            code = f"defaults-exceed-ratio:{name}"
+            message = (
+                f"the default limit of {name} is {float(limit / request):g} times the default request, so "
+                "each container that gets both defaults is rejected"
+            )
+            remedy = "raise defaultRequest or the ratio, or lower default"
+            yield NOT_ENFORCED.failed(code, at / "maxLimitRequestRatio" / name, message, remedy)
 
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "LimitRange")])
@@ -195,54 +200,77 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
         )
 
 
-@lint_rule(
-    REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
+@set_rule(
+    REJECTED, reads="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
 )
-def refused_pods(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
-    """It is a warning if something may change the pod, or if the two objects may go to different namespaces."""
-    owners = {id(manifest.data): manifest for manifest in applied.manifests}
-    policies = (
-        str(m.data) for m in applied.manifests if "Mutating" in m.kind or "Policy" in m.kind
-    )
-    is_final = applied.complete and not any(
-        "mutat" in t.lower() and re.search("'(pods|Pod)'", t) for t in policies
-    )
-    limited = {obj["metadata"].get("namespace") for obj in scope.anywhere("", "LimitRange")}
-    for pod in (
-        pod
-        for pod in scope.pods
-        if pod.replicas and "helm.sh/hook" not in str(pod.owner["metadata"])
-    ):
-        home = scope.by_name("", "Namespace").get(pod.namespace)
-        at = pod.location
-        limits, quotas = (
-            [*scope.by_name("", k, pod.namespace).values()] for k in ("LimitRange", "ResourceQuota")
-        )
-        for other in (
-            owners[id(obj)] for obj in (home, *limits, *quotas) if obj and pod.containers
-        ):
-            template = value_at(at.obj, ".".join(map(str, at.path))) or at.obj
-            owner = owners[id(at.obj)]
-            with suppress(UsageError):  # a variable, or a quantity that LNT-002 reports
-                spec = next_pods.NextPod(Workload(at.obj), template, None, [], limits).spec
-                reason = _rejection(other.data, {**template, "spec": spec})
-                if reason:
-                    is_named = all(
-                        m.data is home or m.node("metadata.namespace")[1] for m in (owner, other)
-                    )
-                    is_together = (
-                        is_named or owner.path.rpartition("/")[0] == other.path.rpartition("/")[0]
-                    )
-                    is_proved = (
-                        is_final and is_together and (limits or pod.namespace not in limited)
-                    )
-                    code, message = (
-                        f"rejected-by:{other.kind}/{other.name}",
-                        f"its pods are rejected: {reason}",
-                    )
-                    yield REJECTED.failed(
-                        code, at / "spec", message, "", None if is_proved else "warning"
-                    )
+def refused_pods(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports the pods that their namespace's Pod Security level, LimitRanges or ResourceQuotas reject.
+
+    It is a warning if something may change the pod, or if the two objects may go to different namespaces.
+    """
+    applied = whole_set.applied
+    scope = whole_set.scope
+    manifests = {id(manifest.data): manifest for manifest in applied.manifests}
+    is_final = applied.complete and not any(_may_mutate_pods(each) for each in applied.manifests)
+    with_limit_range = {
+        obj["metadata"].get("namespace") for obj in scope.anywhere("", "LimitRange")
+    }
+
+    for pod in scope.pods:
+        is_hook = "helm.sh/hook" in str(pod.owner["metadata"])
+        if not pod.replicas or not pod.containers or is_hook:
+            continue
+
+        namespace = scope.by_name("", "Namespace").get(pod.namespace)
+        limits = list(scope.by_name("", "LimitRange", pod.namespace).values())
+        quotas = list(scope.by_name("", "ResourceQuota", pod.namespace).values())
+        # A LimitRange among the files that are linted separately may give the pod its defaults.
+        has_all_defaults = bool(limits) or pod.namespace not in with_limit_range
+
+        for obj in (namespace, *limits, *quotas):
+            reason = _why_rejected(pod, obj, limits) if obj else ""
+            if not reason:
+                continue
+
+            other = manifests[id(obj)]
+            is_together = _share_namespace(manifests[id(pod.owner)], other)
+            is_proved = is_final and is_together and has_all_defaults
+            yield REJECTED.failed(
+                f"rejected-by:{other.kind}/{other.name}",
+                pod.location / "spec",
+                f"its pods are rejected: {reason}",
+                severity=None if is_proved else "warning",
+            )
+
+
+def _may_mutate_pods(manifest: Manifest) -> bool:
+    """Whether an object may be an admission webhook or a policy that changes pods."""
+    if "Mutating" not in manifest.kind and "Policy" not in manifest.kind:
+        return False
+
+    text = str(manifest.data)
+    return "mutat" in text.lower() and bool(re.search("'(pods|Pod)'", text))
+
+
+def _why_rejected(pod: Pod, obj: Object, limits: list[Object]) -> str:
+    """Returns why an object rejects a pod that has the defaults of the LimitRanges; empty if it does not."""
+    template = value_at(pod.owner, ".".join(map(str, pod.location.path))) or pod.owner
+    with suppress(UsageError):  # a variable, or a quantity that LNT-002 reports
+        spec = next_pods.NextPod(Workload(pod.owner), template, None, [], limits).spec
+        return _rejection(obj, {**template, "spec": spec})
+    return ""
+
+
+def _share_namespace(workload: Manifest, other: Manifest) -> bool:
+    """Whether two objects certainly go to one namespace: both name it, or their files are in one folder."""
+
+    def names_namespace(manifest: Manifest) -> bool:
+        _, has_field = manifest.node("metadata.namespace")
+        return has_field or (manifest.group, manifest.kind) == ("", "Namespace")
+
+    if names_namespace(workload) and names_namespace(other):
+        return True
+    return workload.path.rpartition("/")[0] == other.path.rpartition("/")[0]
 
 
 def _rejection(obj: Object, pod: Object) -> str:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.selectors import required_labels, selects
-from pytest_k8sha.rules.lint.declarations import lint_rule
+from pytest_k8sha.rules.lint.declarations import WholeSet, lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.workloads.workload import Workload, long_running
@@ -65,104 +65,128 @@ def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findi
     yield from _dns_protocols(spec, at, scope)
 
 
-@lint_rule(PEERS, files="the Services of the pods that a NetworkPolicy selects")
-def service_ports(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
-    """A policy sees only the port that a Service translates to. Rules for addresses or all pods are left out."""
-    indexes = applied.inventory.indexes
-    namespaces = scope.by_name("", "Namespace")
-    for policy in scope.objects("networking.k8s.io", "NetworkPolicy"):
-        for rule in find(
-            Field(policy, FieldPath(policy)), "spec.{ingress[ports],egress[ports][to]}"
-        ):
+@set_rule(PEERS, reads="the Services of the pods that a NetworkPolicy selects")
+def service_ports(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports a rule that allows the port of a Service. A policy sees only the port that the Service translates it to.
+
+    Rules for addresses, or for all pods of the cluster, are left out.
+    """
+    indexes = whole_set.applied.inventory.indexes
+    for policy in whole_set.scope.objects("networking.k8s.io", "NetworkPolicy"):
+        root = Field(policy, FieldPath(policy))
+        for rule in find(root, "spec.{ingress[ports],egress[ports][to]}"):
+            # The ports are those of the destination. For ingress, that is what the policy itself selects.
+            is_egress = rule.at.path[1] == "egress"
+            destinations = rule.value["to"] if is_egress else [policy["spec"]]
+
             workloads: list[Workload] = []
-            for peer in rule.value["to"] if rule.at.path[1] == "egress" else [policy["spec"]]:
-                names = [policy["metadata"]["namespace"]]
-                selector = peer.get("namespaceSelector")
-                name = required_labels(selector).get(NAME_LABEL)
-                if name:
-                    names = [name]
-                elif selector is not None:
-                    names = [
-                        n
-                        for n in indexes.services
-                        if selects(selector, labels_of(namespaces.get(n, {})))
-                    ]
-                    names = names if selector or peer.get("podSelector") else []
+            for peer in destinations:
+                for namespace in _namespaces_of(peer, policy, whole_set):
+                    workloads += indexes.template_labels(namespace).select(
+                        peer.get("podSelector", {})
+                    )
 
-                workloads += [
-                    w
-                    for n in names
-                    for w in indexes.template_labels(n).select(peer.get("podSelector", {}))
-                ]
-
-            yield from (
-                () if any(find(rule, "to[ipBlock]")) else _untranslated(rule, workloads, applied)
-            )
+            if not any(find(rule, "to[ipBlock]")):
+                yield from _untranslated(rule, workloads, whole_set.applied)
 
 
-@lint_rule(PEERS, files="the pods of a NetworkPolicy's namespace")
-def separate_selectors(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
-    """Finds a podSelector that selects nothing, in the list item after a namespaceSelector or in the only other one."""
-    for policy in scope.objects("networking.k8s.io", "NetworkPolicy"):
-        name = policy["metadata"]["namespace"]
-        indexes = applied.inventory.indexes
-        for peers, at, _ in find(
-            Field(policy, FieldPath(policy)), "spec.{ingress[].from,egress[].to}"
-        ):
-            for index, peer in enumerate(peers if applied.shows_pods(name) else []):
-                is_pair = (index or len(peers) == 2) and {*(peers[index - 1] or ())} == {
-                    "namespaceSelector"
-                }
-                if is_pair and {*peer} == {"podSelector"} and not any(_dns_peers([peer], at)):
-                    pods = indexes.template_labels(name), indexes.pod_labels(name)
-                    if not any(any(each.select(peer["podSelector"])) for each in pods):
-                        message = "it matches no pod here, and the namespaceSelector beside it allows all of its pods"
-                        remedy = (
-                            "if they are meant as one peer, put both selectors in one list item"
-                        )
-                        yield PEERS.failed(
-                            "selectors-not-combined", at / index / "podSelector", message, remedy
-                        )
+def _namespaces_of(peer: Object, policy: Object, whole_set: WholeSet) -> list[str]:
+    """Returns the namespaces in which a peer selects pods. Empty if it selects all pods of the cluster."""
+    selector = peer.get("namespaceSelector")
+    if selector is None:
+        return [policy["metadata"]["namespace"]]
+    if not selector and not peer.get("podSelector"):
+        return []
+
+    name = required_labels(selector).get(NAME_LABEL)
+    if name:
+        return [name]
+
+    namespaces = whole_set.scope.by_name("", "Namespace")
+    with_services = whole_set.applied.inventory.indexes.services
+    return [
+        each for each in with_services if selects(selector, labels_of(namespaces.get(each, {})))
+    ]
+
+
+@set_rule(PEERS, reads="the pods of a NetworkPolicy's namespace")
+def separate_selectors(whole_set: WholeSet) -> Iterator[Finding]:
+    """Reports a podSelector that selects nothing, and was probably meant for the namespaceSelector beside it."""
+    applied = whole_set.applied
+    indexes = applied.inventory.indexes
+    for policy in whole_set.scope.objects("networking.k8s.io", "NetworkPolicy"):
+        namespace = policy["metadata"]["namespace"]
+        root = Field(policy, FieldPath(policy))
+        for peers, at, _ in find(root, "spec.{ingress[].from,egress[].to}"):
+            if not applied.shows_pods(namespace):
+                continue
+
+            for index, peer in enumerate(peers):
+                if not _is_split_peer(peers, index) or any(_dns_peers([peer], at)):
+                    continue
+
+                pods = indexes.template_labels(namespace), indexes.pod_labels(namespace)
+                if not any(any(each.select(peer["podSelector"])) for each in pods):
+                    message = "it matches no pod here, and the namespaceSelector beside it allows all of its pods"
+                    remedy = "if they are meant as one peer, put both selectors in one list item"
+                    yield PEERS.failed(
+                        "selectors-not-combined", at / index / "podSelector", message, remedy
+                    )
+
+
+def _is_split_peer(peers: list[Object], index: int) -> bool:
+    """Whether a peer has only a podSelector, and the one before it, or the only other one, only a namespaceSelector."""
+    if index == 0 and len(peers) != 2:
+        return False
+
+    neighbor = peers[index - 1] or {}
+    return set(neighbor) == {"namespaceSelector"} and set(peers[index]) == {"podSelector"}
 
 
 def _untranslated(
     rule: Field, workloads: list[Workload], applied: ManifestSet
 ) -> Iterator[Finding]:
-    """A port is correct if any selected pod has it, or if the rule also allows the port that it is translated to."""
+    """Reports the ports of a rule that are those of a Service, and not those of its pods.
+
+    A port is correct if any selected pod has it, or if the rule also allows the port that it is translated to.
+    """
     allowed = {port.get("port") for port in rule.value["ports"]}
-    in_use = set[object]()
+    pod_ports = set[object]()
     translated = {}
     for workload in workloads:
-        declared = [
-            port
-            for container in long_running(workload.pod)
-            for port in container.get("ports") or []
-        ]
-        numbers = {
-            port.get("name") or port["containerPort"]: port["containerPort"] for port in declared
-        }
-        services = applied.inventory.indexes.service_selectors(workload.namespace).matching(
-            workload.labels
-        )
-        for service, port in ((s, port) for s in services for port in s["spec"].get("ports") or []):
-            in_use.add(
-                number := numbers.get(target := port.get("targetPort") or port["port"], target)
-            )
-            if not any(numbers.get(each, each) in {None, number} for each in allowed):
-                translated[port["port"], port.get("protocol", "TCP")] = (
-                    service["metadata"]["name"],
-                    number,
-                )
-        in_use.update(numbers.values())
+        numbers = _port_numbers(workload)
+        pod_ports.update(numbers.values())
+        allowed_numbers = {numbers.get(port, port) for port in allowed}
+
+        selectors = applied.inventory.indexes.service_selectors(workload.namespace)
+        for service in selectors.matching(workload.labels):
+            for port in service["spec"].get("ports") or []:
+                target = port.get("targetPort") or port["port"]
+                number = numbers.get(target, target)
+                pod_ports.add(number)
+
+                # An entry without a port allows all ports.
+                if None not in allowed_numbers and number not in allowed_numbers:
+                    key = (port["port"], port.get("protocol", "TCP"))
+                    translated[key] = (service["metadata"]["name"], number)
 
     for port, at, _ in find(rule, "ports[port][!endPort]"):
-        key = (port["port"], port.get("protocol", "TCP"))
-        if key in translated and key[0] not in in_use:
+        written = port["port"]
+        key = (written, port.get("protocol", "TCP"))
+        if key in translated and written not in pod_ports:
             name, number = translated[key]
-            message = f"{key[0]} is the port of Service {name}, but a policy sees the port of its pods, {number}"
-            yield PEERS.failed(
-                f"service-port:{key[0]}", at / "port", message, f"allow port {number}"
-            )
+            message = f"{written} is the port of Service {name}, but a policy sees the port of its pods, {number}"
+            remedy = f"allow port {number}"
+            yield PEERS.failed(f"service-port:{written}", at / "port", message, remedy)
+
+
+def _port_numbers(workload: Workload) -> dict[object, object]:
+    """Returns the ports that a workload declares, each by its name if it has one."""
+    numbers = {}
+    for container in long_running(workload.pod):
+        for port in container.get("ports") or []:
+            numbers[port.get("name") or port["containerPort"]] = port["containerPort"]
+    return numbers
 
 
 def _is_empty(selector: Object) -> bool:
@@ -220,24 +244,29 @@ def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
 
 
 def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
-    """Another policy of the namespace may allow the other protocol."""
+    """Reports a policy that allows DNS over only one of UDP and TCP."""
+    # Another policy of the namespace may allow the other protocol.
     namespace = at.obj["metadata"].get("namespace", "")
-    policies = scope.by_name("networking.k8s.io", "NetworkPolicy", namespace).values()
-    specs = [spec, *(policy.get("spec") or {} for policy in policies)]
-    rules = [rule for each in specs for rule in each.get("egress") or []]
-    ports = (port for rule in rules for port in rule.get("ports") or [])
-    protocols = {port.get("protocol", "TCP") for port in ports if port.get("port") == DNS_PORT}
-    if len(protocols) != 1 or not all(rules):
+    rules = list(spec.get("egress") or [])
+    for policy in scope.by_name("networking.k8s.io", "NetworkPolicy", namespace).values():
+        rules += (policy.get("spec") or {}).get("egress") or []
+
+    protocols = {port.get("protocol", "TCP") for rule in rules for port in _dns_ports(rule)}
+    allows_everything = not all(rules)  # an empty rule does
+    if len(protocols) != 1 or allows_everything:
         return
 
-    missing, effect = (
-        ("TCP", "large answers fail") if "UDP" in protocols else ("UDP", "ordinary lookups fail")
-    )
+    missing = "TCP" if "UDP" in protocols else "UDP"
+    effect = "large answers fail" if missing == "TCP" else "ordinary lookups fail"
     for index, rule in enumerate(spec.get("egress") or []):
-        if any(port.get("port") == DNS_PORT for port in rule.get("ports") or []):
+        if _dns_ports(rule):
             message = f"port {DNS_PORT} is not allowed for {missing}, so {effect}"
             remedy = f"allow port {DNS_PORT} for both UDP and TCP"
             yield PEERS.failed(
                 f"dns-without:{missing}", at / "egress" / index / "ports", message, remedy
             )
             return
+
+
+def _dns_ports(rule: Object) -> list[Object]:
+    return [port for port in rule.get("ports") or [] if port.get("port") == DNS_PORT]

@@ -125,43 +125,63 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[Finding]:
-    """A pod may run as any service account of its namespace. Reports an account that shares a binding with users, and
-    so has the permissions of a person, if that binding allows writes that this one does not."""
+    """Reports a service account through which the users of a binding gain permissions.
+
+    A pod may run as any service account of its namespace. An account is reported if it shares a binding with other
+    users, and so has the permissions of a person, and that binding allows writes that this one does not.
+    """
     rules = role.get("rules") or []
     namespace = binding["metadata"]["namespace"]
     index = next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)
     if index is None:
         return
 
-    users = {(s["kind"], s["name"]) for s in binding["subjects"] if s["kind"] != "ServiceAccount"}
+    users = _users(binding["subjects"])
+    for other in scope.by_name(RBAC, "RoleBinding", namespace).values():
+        subjects = other.get("subjects") or []
+        accounts = [subject for subject in subjects if _is_account_of(subject, namespace)]
+        other_users = _users(subjects)
+        gained = _gained_writes(rules, _role_of(other, scope))
+        if not accounts or not other_users or not gained or users <= other_users:
+            continue
+
+        account = accounts[0]["name"]
+        at = FieldPath(role, ("rules", index, "verbs"))
+        message = (
+            f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, "
+            f"which may {gained[0].verb} {gained[0].what} (TEN-ESC-004)"
+        )
+        remedy = (
+            f"move {account} to a namespace where they cannot create pods, "
+            f"and name it there in RoleBinding {name_of(other)}"
+        )
+        yield WIDE_ROLE.failed(f"runs-as-stronger-account:{account}", at, message, remedy)
+
+
+def _users(subjects: list[Object]) -> set[tuple[str, str]]:
+    """Returns the kind and name of the users and groups among the subjects of a binding."""
+    return {(each["kind"], each["name"]) for each in subjects if each["kind"] != "ServiceAccount"}
+
+
+def _is_account_of(subject: Object, namespace: str) -> bool:
+    return bool(
+        subject["kind"] == "ServiceAccount" and subject.get("namespace", namespace) == namespace
+    )
+
+
+def _gained_writes(own_rules: list[Object], other_role: Object) -> list[Pair]:
+    """Returns the sensitive writes that another role allows, and that the own rules do not."""
     sensitive = [
         *_pairs(_WRITE, "", "secrets"),
         *_pairs(_WRITE, RBAC, "rolebindings"),
         Pair("delete", "", "pods"),
     ]
-    for other in scope.by_name(RBAC, "RoleBinding", namespace).values():
-        subjects = other.get("subjects") or []
-        accounts = [
-            s
-            for s in subjects
-            if s["kind"] == "ServiceAccount" and s.get("namespace", namespace) == namespace
-        ]
-        other_users = {(s["kind"], s["name"]) for s in subjects if s["kind"] != "ServiceAccount"}
-        gained = [
-            pair
-            for rule in _role_of(other, scope).get("rules") or []
-            for pair in _allowed(rule, sensitive)
-        ]
-        gained = [pair for pair in gained if not any(_allowed(rule, [pair]) for rule in rules)]
-        if accounts and other_users and gained and not users <= other_users:
-            account = accounts[0]["name"]
-            at = FieldPath(role, ("rules", index, "verbs"))
-            message = f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, "
-            message += f"which may {gained[0].verb} {gained[0].what} (TEN-ESC-004)"
-            remedy = f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
-            yield WIDE_ROLE.failed(
-                f"runs-as-stronger-account:{account}", at, message, remedy + name_of(other)
-            )
+    gained = []
+    for rule in other_role.get("rules") or []:
+        for pair in _allowed(rule, sensitive):
+            if not any(_allowed(own, [pair]) for own in own_rules):
+                gained.append(pair)
+    return gained
 
 
 @lint_rule(

@@ -20,7 +20,7 @@ class Status(Enum):
 
 
 @dataclass(frozen=True)
-class Outcome:
+class RenderResult:
     """``text`` has the rendered manifests, and ``reason`` says why there are none. ``position`` is the file and line
     at which the program stopped, if that is known. ``command`` renders the package by hand. ``hint`` adds to
     the remedy."""
