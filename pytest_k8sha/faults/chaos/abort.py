@@ -70,17 +70,22 @@ class Clause:
         )
 
     def _value(self, recent: list[Sample], samples: list[Sample]) -> float:
+        """Computes the clause's figure from the ``recent`` samples, which are those in its window."""
+        failures = [sample for sample in recent if not sample.ok]
         if self.figure == "error_rate":
-            return sum(not s.ok for s in recent) / len(recent)
-        # The current outage, from the last success to the last failure.
-        if self.figure == "downtime":
-            last = max((s.sent for s in samples if s.ok), default=min(s.sent for s in samples))
-            return max(0.0, max((s.done for s in recent if not s.ok), default=0.0) - last)
+            return len(failures) / len(recent)
 
-        return quantile(
-            sorted(s.done - s.sent if s.ok else math.inf for s in recent),
-            float(self.figure[1:]) / 100,
-        )
+        if self.figure == "downtime":
+            # The current outage, from the last success to the last failure. It may have begun before the window.
+            first_request = min(sample.sent for sample in samples)
+            began = max((sample.sent for sample in samples if sample.ok), default=first_request)
+            last_failure = max((sample.done for sample in failures), default=0.0)
+            return max(0.0, last_failure - began)
+
+        # A percentile such as p99. A failed request counts as infinitely slow.
+        latencies = [sample.done - sample.sent for sample in recent if sample.ok]
+        latencies += [math.inf] * len(failures)
+        return quantile(sorted(latencies), float(self.figure[1:]) / 100)
 
 
 @dataclass(frozen=True)

@@ -115,7 +115,18 @@ class Plan:
 
 
 class ChaosEngine(Protocol):
-    """Injects one family of faults into one cluster.
+    """Injects one family of faults into one cluster. `Experiment` calls its methods in this order::
+
+        candidates = engine.resolve(spec)
+        engine.risks(spec, candidates.targets)
+        plan = Plan(spec, candidates.targets)
+        engine.steady(spec)  # until it holds
+        try:
+            engine.inject(plan)
+            engine.observe(plan)  # until it holds, and again before the recovery if the fault `lasts`
+        finally:
+            engine.recover(plan)
+        engine.steady(spec)  # until it holds
 
     Every method may raise `K8shaError`. ``inject`` journals the undo action before it injects the fault, so that
     `k8sha recover` can undo it after SIGKILL. ``recover`` is idempotent, and is also called if ``inject`` failed.
@@ -133,7 +144,8 @@ class ChaosEngine(Protocol):
     def steady(self, order: ExperimentSpec) -> Observation:
         """Whether the targets are in their steady state, which is required before and after a fault."""
 
-    def inject(self, plan: Plan) -> None: ...
+    def inject(self, plan: Plan) -> None:
+        """Starts the fault on the targets of the plan. Need not wait for its effect."""
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the fault is in effect. Measure this at each target; do not rely on a controller's status."""
@@ -160,7 +172,13 @@ class Partitioner(Protocol):
 
 @dataclass(frozen=True)
 class PartitionBackend:
-    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``."""
+    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``::
+
+    def create(cluster):
+        return ExamplePartitioner(cluster) if is_installed(cluster) else None
+
+    PartitionBackend("Example Chaos", create)
+    """
 
     name: str
     create: Callable[[Cluster], Partitioner | None]
@@ -168,7 +186,15 @@ class PartitionBackend:
 
 @dataclass(frozen=True)
 class ContainerKiller:
-    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container."""
+    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container::
+
+    def kill(cluster, pod, container):
+        metadata = pod["metadata"]
+        fault = {"metadata": {"generateName": "kill-"}, "spec": {"pod": metadata["name"], "container": container}}
+        cluster.resource("chaos.example.com/v1", "Kill").create(fault, metadata["namespace"])
+
+    ContainerKiller("Example Chaos", is_installed, kill)
+    """
 
     name: str
     is_installed: Callable[[Cluster], bool]
@@ -177,7 +203,11 @@ class ContainerKiller:
 
 @dataclass(frozen=True)
 class ManifestEngine:
-    """Registers the engine that runs the manifests of one API group. ``create`` is called once per experiment."""
+    """Registers the engine that runs the manifests of one API group. ``create`` is called once per experiment, with
+    the cluster, and returns a `ChaosEngine`::
+
+        ManifestEngine("chaos.example.com", ExampleEngine, ManifestFormat("Example Chaos", "chaos.example.com/v1"))
+    """
 
     group: str
     create: Callable[[Cluster], ChaosEngine]

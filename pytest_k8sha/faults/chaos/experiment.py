@@ -2,7 +2,8 @@
 
     preflight → steady before → inject → prove → hold → recover → steady after
 
-If the effect of the fault cannot be measured, the experiment is inconclusive. The fault is always undone.
+This module decides the order, the deadlines and the result. The engine (`engine.ChaosEngine`) does the work of each
+phase. If the effect of the fault cannot be measured, the experiment is inconclusive. The fault is always undone.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -105,9 +107,8 @@ class Report:
     def injected(self) -> tuple[float, float]:
         """When the injection began and ended, on the monotonic clock."""
         phase = self.phase("inject")
-        return self.origin + phase.began, self.origin + (
-            phase.began if phase.ended is None else phase.ended
-        )
+        ended = phase.began if phase.ended is None else phase.ended
+        return self.origin + phase.began, self.origin + ended
 
     @property
     def effect(self) -> str:
@@ -120,20 +121,21 @@ class Report:
         The fault began between the start of the injection and the verification of its effect. It ended with the
         recovery phase.
         """
-        phases = {phase.name: phase for phase in self.phases}
-        if "inject" not in phases:
+        if not any(phase.name == "inject" for phase in self.phases):
             return None
 
-        def ended(*names: str) -> float | None:
-            times = [phases[name].ended for name in names if name in phases]
-            return next((self.origin + at for at in times if at is not None), None)
+        began, _ = self.injected
+        in_effect = self._end_of("prove")
+        if in_effect is None:
+            in_effect = self._end_of("inject")
+        return Fault(f"{self.name}: {self.title}", began, in_effect, self._end_of("recover"))
 
-        return Fault(
-            f"{self.name}: {self.title}",
-            self.injected[0],
-            ended("prove", "inject"),
-            ended("recover"),
-        )
+    def _end_of(self, name: str) -> float | None:
+        """Returns when a phase ended, on the monotonic clock; None if it has not."""
+        for phase in self.phases:
+            if phase.name == name and phase.ended is not None:
+                return self.origin + phase.ended
+        return None
 
     def as_dict(self) -> dict[str, Any]:
         return {
@@ -146,7 +148,11 @@ class Report:
 
 
 class Experiment:
-    """One fault on one cluster.
+    """Runs one fault on one cluster: chooses its targets, injects it, measures its effect, and undoes it::
+
+        spec = order("lose-etcd", "kill", members={"component": "etcd", "count": 1})
+        with Experiment(cluster, spec, engine_for(cluster, spec)).running():
+            cluster.resource("v1", "Namespace").list()  # the API still answers
 
     ``steady`` is checked in addition to the engine's steady state. ``abort`` must have data and be false before the
     injection. After that, the fault is undone as soon as ``abort`` is true or has no data. ``hand`` is a manual abort,
@@ -188,17 +194,26 @@ class Experiment:
         is below *disrupt*.
         """
         self._check_ceiling()
+        spec = self.order.spec
         candidates = self.engine.resolve(self.order)
-        targets = preflight.choose(candidates.targets, self.order.spec.choice, self.order.spec.seed)
-        risks = {
-            name: list(reasons) for name, reasons in self.engine.risks(self.order, targets).items()
-        }
-        affected = () if self.cluster.state.made else dict.fromkeys((*targets, *candidates.beside))
-        foreign = [
-            t for t in affected if not (t.namespace and self.cluster.guard.owns(t.namespace))
-        ]
-        risks["foreign"] = [f"{target} was not created by k8sha" for target in foreign]
+        targets = preflight.choose(candidates.targets, spec.choice, spec.seed)
+
+        of_engine = self.engine.risks(self.order, targets)
+        risks = {name: list(consequences) for name, consequences in of_engine.items()}
+        risks["foreign"] = self._foreign_risks([*targets, *candidates.beside])
         return preflight.plan(self.order, candidates, risks, targets)
+
+    def _foreign_risks(self, modified: list[Target]) -> list[str]:
+        """Reports the objects for which k8sha created neither the cluster nor the namespace."""
+        if self.cluster.state.made:
+            return []
+
+        risks = []
+        for target in dict.fromkeys(modified):
+            is_own = target.namespace and self.cluster.guard.owns(target.namespace)
+            if not is_own:
+                risks.append(f"{target} was not created by k8sha")
+        return risks
 
     def _check_ceiling(self) -> None:
         if self.cluster.ceiling < Impact.DISRUPT:
@@ -224,35 +239,16 @@ class Experiment:
         self.report = Report(self.order.name, self.order.title)
         self._undone_early = False
         self._check_ceiling()  # before the lock, because creating it changes the cluster
+
         with self._lock():
-            with self._phase("preflight") as phase:
-                plan = self.preflight()
-                self.report.targets = plan.targets
-                self.report.notes = dict(plan.notes)
-                phase.said = "; ".join(
-                    [plan.names, *(f"{rule}: {note}" for rule, note in plan.notes.items())]
-                )
+            plan = self._run_preflight()
+            self._wait_until_injectable()
 
-            with self._phase("steady before") as phase:
-                phase.said = self._wait_for(
-                    self._can_inject, SETTLE, "the steady state before the fault"
-                ).seen
-
+            # From here on, the fault is undone whatever happens: a failed injection may have changed something too.
             first_error: BaseException | None = None
             try:
-                with self._phase("inject") as phase:
-                    self.engine.inject(plan)
-                    phase.said = f"{self.order.title}: {plan.names}"
-
-                with self._phase("prove") as phase:
-                    within = self.order.spec.prove_within
-                    effect = self._wait_for(
-                        lambda: self._observe_effect(plan), within, "the effect of the fault"
-                    )
-                    if effect.blocked:
-                        raise Blocked(effect.seen)
-                    phase.said = effect.seen
-
+                self._inject(plan)
+                self._prove(plan)
                 with self._phase("hold"):
                     yield self
                     self._check_fault_lasted(plan)
@@ -261,6 +257,37 @@ class Experiment:
                 raise
             finally:
                 self._undo(plan, first_error)
+
+    def _run_preflight(self) -> Plan:
+        with self._phase("preflight") as phase:
+            plan = self.preflight()
+            self.report.targets = plan.targets
+            self.report.notes = dict(plan.notes)
+
+            notes = [f"{risk}: {note}" for risk, note in plan.notes.items()]
+            phase.said = "; ".join([plan.names, *notes])
+        return plan
+
+    def _wait_until_injectable(self) -> None:
+        with self._phase("steady before") as phase:
+            steady = self._wait_for(self._can_inject, SETTLE, "the steady state before the fault")
+            phase.said = steady.seen
+
+    def _inject(self, plan: Plan) -> None:
+        with self._phase("inject") as phase:
+            self.engine.inject(plan)
+            phase.said = f"{self.order.title}: {plan.names}"
+
+    def _prove(self, plan: Plan) -> None:
+        """Waits until the effect is measured. Without that, a service would pass a fault that never happened."""
+        with self._phase("prove") as phase:
+            observe = partial(self._observe_effect, plan)
+            effect = self._wait_for(
+                observe, self.order.spec.prove_within, "the effect of the fault"
+            )
+            if effect.blocked:
+                raise Blocked(effect.seen)
+            phase.said = effect.seen
 
     @contextmanager
     def judged(self, judge: Judge) -> Iterator[Experiment]:
@@ -276,7 +303,7 @@ class Experiment:
         """Keeps the fault in place for ``seconds``. Raises `Aborted` if the abort condition is true or has no data."""
         deadline = clock.Deadline(seconds)
         while True:
-            self._watch()
+            self._check_abort()
             if deadline.passed:
                 return
             clock.pause(min(ABORT_POLL_INTERVAL, deadline.left))
@@ -286,18 +313,25 @@ class Experiment:
         effect."""
         self._undone_early = True
 
-    def _watch(self) -> None:
+    def _check_abort(self) -> None:
         """Raises `Aborted` after a manual abort, or if the abort condition is true or has no data."""
         self._check_manual_abort()
-        check = self._abort() if self._abort is not None else None
-        if check is not None and check.holds is not False:
-            reason = "no data" if check.holds is None else "the abort condition is met"
-            raise self._aborted(f"{reason}: {check.seen}")
+        if self._abort is None:
+            return
+
+        condition = self._abort()
+        if condition.holds is None:
+            raise self._aborted(f"no data: {condition.seen}")
+        if condition.holds is not False:
+            raise self._aborted(f"the abort condition is met: {condition.seen}")
 
     def _check_manual_abort(self) -> None:
-        check = self._manual_abort() if self._manual_abort is not None else None
-        if check is not None and check.holds is True:
-            raise self._aborted(check.seen)
+        if self._manual_abort is None:
+            return
+
+        request = self._manual_abort()
+        if request.holds is True:
+            raise self._aborted(request.seen)
 
     def _aborted(self, why: str) -> Aborted:
         when = "before its injection"
@@ -306,41 +340,45 @@ class Experiment:
         return Aborted(f"{self.order.name} was aborted {when}: {why}")
 
     def _observe_effect(self, plan: Plan) -> Observation:
-        self._watch()
+        self._check_abort()
         return self.engine.observe(plan)
 
     def _lock(self) -> AbstractContextManager[object]:
         if self._within is not None:
             return nullcontext()
+
         spec = self.order.spec
         duration = SETTLE + spec.prove_within + spec.hold + spec.recover_within + _LOCK_MARGIN
         return ClusterLock(self.cluster, self.order.name, duration, folder=self._folder)
 
     def _is_steady(self, since: float | None = None) -> Observation:
-        """The queries of the spec accept only samples from after ``since``."""
-        first = self.engine.steady(self.order)
-        additional = [] if self._steady is None else [self._steady()]
-        additional += [Observation(*query.observe(since)) for query in self.order.spec.steady_state]
-        if not additional:
-            return first
+        """Observes the steady state of the engine, the caller and the spec. The queries of the spec accept only samples
+        from after ``since``."""
+        observations = [self.engine.steady(self.order)]
+        if self._steady is not None:
+            observations.append(self._steady())
+        for query in self.order.spec.steady_state:
+            observations.append(Observation(*query.observe(since)))
 
-        return Observation.all_of([first, *additional])
+        if len(observations) == 1:
+            return observations[0]
+        return Observation.all_of(observations)
 
     def _can_inject(self) -> Observation:
         """Whether the state is steady and the abort condition is false. A degraded service gets no additional fault."""
         self._check_manual_abort()
-        first = self._is_steady()
+        steady = self._is_steady()
         if self._abort is None:
-            return first
+            return steady
 
-        check = self._abort()
-        return Observation.all_of(
-            [first, Observation(None if check.holds is None else not check.holds, check.seen)]
-        )
+        condition = self._abort()
+        is_false = None if condition.holds is None else not condition.holds
+        return Observation.all_of([steady, Observation(is_false, condition.seen)])
 
     def _wait_for(
         self, check: Callable[[], Observation], seconds: float, condition: str
     ) -> Observation:
+        """Returns the first observation that holds or is blocked. Raises `Inconclusive` if there is none in time."""
         try:
             goal = f"{condition} ({self.order.title})"
             return eventually(
@@ -356,7 +394,7 @@ class Experiment:
         if self._undone_early:
             return
 
-        self._watch()
+        self._check_abort()
         if not self.engine.lasts(plan):
             return
 
@@ -378,6 +416,7 @@ class Experiment:
             )
 
     def _undo(self, plan: Plan, first_error: BaseException | None) -> None:
+        """Runs the phases ``recover`` and ``steady after``. The second runs even if the first fails."""
         failures: list[str] = []
         steps: dict[str, Callable[[], str | None]] = {
             "recover": lambda: self.engine.recover(plan),
@@ -410,6 +449,7 @@ class Experiment:
 
     @contextmanager
     def _phase(self, name: str) -> Iterator[Phase]:
+        """Records the block as a phase in the report, with its times and whether it raised."""
         phase = Phase(name, clock.now() - self.report.origin)
         self.report.phases.append(phase)
         self._notify(phase)
@@ -417,7 +457,9 @@ class Experiment:
             yield phase
             phase.ok = True
         except BaseException as error:
-            phase.ok, phase.said = False, str(error).partition("\n")[0] or type(error).__name__
+            first_line = str(error).partition("\n")[0]
+            phase.ok = False
+            phase.said = first_line or type(error).__name__
             raise
         finally:
             phase.ended = clock.now() - self.report.origin

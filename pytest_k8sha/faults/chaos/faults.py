@@ -61,7 +61,12 @@ def pod_fault(
     engine: ChaosEngine | None = None,
     **options: Any,
 ) -> Experiment:
-    """Returns an experiment on all of these pods. ``options`` are those of `pod_fault_spec`."""
+    """Returns an experiment on all of these pods::
+
+        pod_fault(cluster, "lose-primary", "kill", ["shop"], ["db-0"], hold=10).run()
+
+    ``options`` are those of `pod_fault_spec`.
+    """
     return Experiment(
         cluster,
         pod_fault_spec(name, action, namespaces, pods, **options),
@@ -80,8 +85,14 @@ def node_fault(
     accept: Sequence[str] = CHECK_RISKS,
     engine: ChaosEngine | None = None,
 ) -> Experiment:
-    """Returns an experiment on all of these nodes. Its effect must be verified in ``prove_within`` seconds, and the
-    nodes must be ready ``recover_within`` seconds after it is undone."""
+    """Returns an experiment on all of these nodes::
+
+        with node_fault(cluster, "lose-node", "stop", ["worker-1"]).running() as experiment:
+            experiment.hold(30)
+
+    Its effect must be verified in ``prove_within`` seconds, and the nodes must be ready ``recover_within`` seconds
+    after it is undone.
+    """
     manifest = node_fault_spec(name, action, nodes, prove_within)
     spec = manifest.spec.model_copy(
         update={"accept": tuple(accept), "recover_within": recover_within}

@@ -6,7 +6,8 @@ is reported with its line.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -30,75 +31,87 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
     """
     problems: list[FileProblem] = []
     experiments: list[ExperimentSpec] = []
+    # One linter for all files, so that it notices an object that two of them define.
     linter = Linter(accept=terms.get("accept", ()))
     for path in paths:
-        before = len(problems)
-        parsed = parse_file(path, problems)
-        documents = [(document, lines) for document, lines in parsed if document is not None]
-        if not documents and len(problems) == before:
-            problems.append(FileProblem(str(path), 0, "", "is empty"))
+        experiments += _load_file(path, linter, problems, terms)
 
-        has_manifest = any(
-            format_of(d) or format_of(value_at(d, "spec.manifest.object")) for d, _ in documents
-        )
-        if has_manifest and len(problems) == before:
-            findings = linter.text(text_of(path), str(path))
-            problems += [
-                FileProblem(f.path, f.line, f.field, f"{f.message} ({f.rule.id}; {f.remedy})")
-                for f in findings
-                if f.severity == "error"
-                # Those are reported below.
-                and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}
-            ]
+    counts = Counter(experiment.name for experiment in experiments)
+    for name, count in sorted(counts.items()):
+        if count > 1:
+            problems.append(
+                FileProblem("", 0, "metadata.name", f"two experiments are named {name!r}")
+            )
 
-        for document, lines in documents:
-            experiment = _read(str(path), document, lines, problems, terms)
-            if experiment:
-                experiments.append(experiment)
-
-    names = [experiment.name for experiment in experiments]
-    problems += [
-        FileProblem("", 0, "metadata.name", f"two experiments are named {name!r}")
-        for name in sorted({name for name in names if names.count(name) > 1})
-    ]
     if problems:
         raise FileProblems(problems)
     return experiments
 
 
-def _read(
+def _load_file(
+    path: Path, linter: Linter, problems: list[FileProblem], terms: dict[str, Any]
+) -> list[ExperimentSpec]:
+    """Returns the valid experiments of one file, and adds its errors to ``problems``."""
+    earlier_problems = len(problems)
+    parsed = parse_file(path, problems)
+    is_valid_yaml = len(problems) == earlier_problems
+    documents = [(document, lines) for document, lines in parsed if document is not None]
+
+    if is_valid_yaml and not documents:
+        problems.append(FileProblem(str(path), 0, "", "is empty"))
+    if is_valid_yaml and any(_has_manifest(document) for document, _ in documents):
+        problems += _lint_errors(path, linter)
+
+    experiments = []
+    for document, lines in documents:
+        experiment = _read_document(str(path), document, lines, problems, terms)
+        if experiment:
+            experiments.append(experiment)
+    return experiments
+
+
+def _has_manifest(document: Any) -> bool:
+    """Whether a document is the manifest of a chaos engine, or a K8shaExperiment that contains one."""
+    return bool(format_of(document) or format_of(value_at(document, "spec.manifest.object")))
+
+
+def _lint_errors(path: Path, linter: Linter) -> Iterator[FileProblem]:
+    for finding in linter.text(text_of(path), str(path)):
+        # `_read_document` reports the errors in the settings of the experiment.
+        is_about_settings = finding.rule in {k8sha_experiment.WRONG, k8sha_experiment.TERM}
+        if finding.severity == "error" and not is_about_settings:
+            message = f"{finding.message} ({finding.rule.id}; {finding.remedy})"
+            yield FileProblem(finding.path, finding.line, finding.field, message)
+
+
+def _read_document(
     path: str,
     document: Any,
     lines: dict[int, dict[Any, int]],
     problems: list[FileProblem],
     terms: dict[str, Any],
 ) -> ExperimentSpec | None:
+    """Returns the experiment of one document, or adds its errors to ``problems``."""
     if not isinstance(document, dict):
         problems.append(FileProblem(path, 1, "", "an object is expected"))
         return None
 
-    api_object = (document.get("apiVersion"), document.get("kind"))
     is_manifest = format_of(document) is not None
-    if not is_manifest and api_object != (API_VERSION, KIND):
-        line = line_of(lines, document, ["kind"]) or min(
-            (lines.get(id(document)) or {"": 1}).values()
-        )
-        engines = " or ".join(manifest_format.name for manifest_format in CHAOS_MANIFESTS)
-        message = f"{KIND} of {API_VERSION} or an object of {engines} is expected, not {api_object}"
-        problems.append(FileProblem(path, line, "kind", message))
+    is_own = document.get("apiVersion") == API_VERSION and document.get("kind") == KIND
+    if not is_manifest and not is_own:
+        problems.append(_unexpected_kind(path, document, lines))
         return None
 
     describe = k8sha_experiment.validation_message
     try:
         if is_manifest:
-            spec, errors = validate(
-                lambda: spec_from_manifest(document, **terms), describe=describe
-            )
+            build = partial(spec_from_manifest, document, **terms)
+            spec, errors = validate(build, describe=describe)
         else:
-            spec, errors = validate(
-                lambda: ExperimentSpec.model_validate(document), lines, describe=describe
-            )
+            build = partial(ExperimentSpec.model_validate, document)
+            spec, errors = validate(build, lines, describe=describe)
 
+        # The engine validates its manifest only in a spec that is otherwise valid.
         if spec is not None:
             spec, errors = validate(partial(checked, spec), describe=describe)
     except UsageError as error:
@@ -107,3 +120,17 @@ def _read(
 
     Document(path, document, lines, problems).report_all(errors)
     return spec
+
+
+def _unexpected_kind(
+    path: str, document: dict[str, Any], lines: dict[int, dict[Any, int]]
+) -> FileProblem:
+    line = line_of(lines, document, ["kind"])
+    if not line:
+        lines_of_keys = lines.get(id(document)) or {}
+        line = min(lines_of_keys.values(), default=1)
+
+    actual = (document.get("apiVersion"), document.get("kind"))
+    engines = " or ".join(manifest_format.name for manifest_format in CHAOS_MANIFESTS)
+    message = f"{KIND} of {API_VERSION} or an object of {engines} is expected, not {actual}"
+    return FileProblem(path, line, "kind", message)

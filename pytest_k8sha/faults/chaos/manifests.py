@@ -18,9 +18,10 @@ from pytest_k8sha.faults.chaos.terms import PREFIX, TERMS, unknown_annotations
 def format_of(document: Any) -> ManifestFormat | None:
     """Returns the installed format that has the ``apiVersion`` of a document, if there is one."""
     version = document.get("apiVersion") if isinstance(document, dict) else None
-    return next(
-        (candidate for candidate in CHAOS_MANIFESTS if candidate.api_version == version), None
-    )
+    for manifest_format in CHAOS_MANIFESTS:
+        if manifest_format.api_version == version:
+            return manifest_format
+    return None
 
 
 def checked(order: ExperimentSpec) -> ExperimentSpec:

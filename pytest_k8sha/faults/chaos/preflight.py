@@ -1,5 +1,9 @@
 """The preflight check: chooses the targets of a fault and predicts its risks.
 
+An engine lists the candidates, `choose` picks the targets among them, and the engine predicts the risks with
+`pod_risks` or `member_risks`. `plan` refuses the experiment if it has no target, exceeds its blast radius, or has a
+risk that its spec does not accept.
+
 These functions send no requests. They work on objects that are already listed, so a thousand pods take well under a
 second.
 """
@@ -10,11 +14,13 @@ import math
 import random
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, labels_of, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.chaos.engine import Candidates, Plan, Target
 from pytest_k8sha.faults.chaos.spec import RULES, Choice, ExperimentSpec, Pods
@@ -49,38 +55,46 @@ def plan(
 ) -> Plan:
     """Returns the plan with its targets pinned. Raises `Refused` with all reasons at once."""
     reasons = []
-    refused_rules = []
     population = f"{candidates.population} {candidates.counted}"
     if not targets:
         instead = f": {candidates.instead}" if candidates.instead else ""
         reasons.append(f"zero targets: the selection matches none of {population}{instead}")
 
     share = 100 * len(targets) / candidates.population if candidates.population else 0.0
-    if share > (limit := order.spec.limit):
+    limit = order.spec.limit
+    if share > limit:
         reasons.append(
             f"{len(targets)} of {population} are {share:.0f} %, above the blast radius of {limit:g}%"
         )
 
+    # The report also shows the risks that the spec accepts.
     notes = {**candidates.notes, "blast radius": f"{len(targets)} of {population} ({share:.0f} %)"}
-    for rule, consequences in risks.items():
-        if consequences:
-            notes[rule] = "; ".join(consequences)
-            if rule not in order.spec.accept:
-                refused_rules.append(rule)
-                reasons += [
-                    f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences
-                ]
+    refused_risks = []
+    for risk, consequences in risks.items():
+        if not consequences:
+            continue
+
+        notes[risk] = "; ".join(consequences)
+        if risk not in order.spec.accept:
+            refused_risks.append(risk)
+            reasons += [f"{consequence} ({risk}: {RULES[risk]})" for consequence in consequences]
 
     if reasons:
-        accepted = f"[{', '.join(sorted(refused_rules))}]"  # in the syntax of the experiment's file
-        how = (
-            f'the annotation `k8sha.dev/accept: "{accepted}"`'
-            if order.spec.manifest
-            else f"`accept: {accepted}`"
-        )
-        remedy = f"choose other targets, or accept the risk with {how}" if refused_rules else ""
-        raise Refused(order.name, reasons, remedy=remedy)
+        raise Refused(order.name, reasons, remedy=_how_to_accept(order, refused_risks))
     return Plan(order, targets, notes)
+
+
+def _how_to_accept(order: ExperimentSpec, risks: list[str]) -> str:
+    """Returns the remedy for risks, in the syntax of the experiment's file. Empty if there are none."""
+    if not risks:
+        return ""
+
+    names = f"[{', '.join(sorted(risks))}]"
+    if order.spec.manifest:
+        setting = f'the annotation `k8sha.dev/accept: "{names}"`'
+    else:
+        setting = f"`accept: {names}`"
+    return f"choose other targets, or accept the risk with {setting}"
 
 
 def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target, ...]:
@@ -99,28 +113,42 @@ def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target
 def fitting_pods(pods: Iterable[Object], selection: Pods) -> list[Object]:
     """Returns the running pods that match the namespaces, names and labels of the selection."""
     selector = selection.selector.as_labels()
-    return [
-        pod
-        for pod in pods
-        if pod["metadata"].get("namespace") in selection.namespaces
-        and (not selection.names or not _names(pod).isdisjoint(selection.names))
-        and selects(selector, labels_of(pod))
-        and runs(pod)
-    ]
+    matching = []
+    for pod in pods:
+        if pod["metadata"].get("namespace") not in selection.namespaces:
+            continue
+        if selection.names and _names_of(pod).isdisjoint(selection.names):
+            continue
+        if selects(selector, labels_of(pod)) and runs(pod):
+            matching.append(pod)
+    return matching
 
 
-def _names(pod: Object) -> set[str]:
-    """Returns the names by which a spec can refer to a pod: with and without its namespace."""
-    meta = pod["metadata"]
-    return {str(meta["name"]), f"{meta.get('namespace', '')}/{meta['name']}"}
+def _names_of(*pods: Object) -> set[str]:
+    """Returns the names by which a spec can refer to the pods: with and without their namespace."""
+    names = set()
+    for pod in pods:
+        names.add(str(pod["metadata"]["name"]))
+        names.add(_full_name(pod))
+    return names
+
+
+def _full_name(obj: Object) -> str:
+    return f"{_namespace(obj)}/{obj['metadata']['name']}"
+
+
+def _namespace(obj: Object) -> str:
+    return str(obj["metadata"].get("namespace", ""))
 
 
 def unmatched_names(selection: Pods, fitting: Iterable[Object]) -> list[str]:
     """Reports each name that matches no pod while other names match. The fault would be smaller than intended."""
-    present = set[str]().union(*map(_names, fitting))
-    if not present:
+    matched = _names_of(*fitting)
+    if not matched:
         return []
-    return [f"no matching pod is named {name}" for name in sorted({*selection.names} - present)]
+
+    unmatched = set(selection.names) - matched
+    return [f"no matching pod is named {name}" for name in sorted(unmatched)]
 
 
 def explain_no_match(
@@ -130,18 +158,20 @@ def explain_no_match(
     pods: Sequence[Object],
 ) -> str:
     """Explains an empty selection: which namespace, pod, workload or container is missing, and which ones exist."""
-    missing = sorted({*selection.namespaces} - {*namespaces})
+    missing = sorted(set(selection.namespaces) - set(namespaces))
     if missing:
         return f"no such namespace {', '.join(missing)}; there are {join_names(namespaces)}"
 
-    names = [pod["metadata"]["name"] for pod in pods if runs(pod)]
-    missing = sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod))))
+    running = [pod for pod in pods if runs(pod)]
+    missing = sorted(set(selection.names) - _names_of(*running))
     if missing:
+        names = [pod["metadata"]["name"] for pod in running]
         return f"no such pod {', '.join(missing)}; there are {join_names(names)}"
 
-    containers = {
-        c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]
-    }
+    # If some pods do match, only the name of the container can have excluded them.
+    containers: set[str] = set()
+    for pod in fitting_pods(pods, selection):
+        containers.update(container["name"] for container in pod["spec"]["containers"])
     if containers:
         return f"no such container {selection.container}; there are {join_names(containers)}"
 
@@ -149,18 +179,25 @@ def explain_no_match(
     if any(selects(selector, workload.labels) for workload in workloads):
         return "its workloads have no running pod"
 
-    labels = (
-        f"{workload} ({', '.join(f'{k}={v}' for k, v in sorted(workload.labels.items()))})"
-        for workload in workloads
-    )
-    return f"no such workload; there are {join_names(labels)}"
+    existing = [_with_labels(workload) for workload in workloads]
+    return f"no such workload; there are {join_names(existing)}"
+
+
+def _with_labels(workload: Workload) -> str:
+    labels = ", ".join(f"{key}={value}" for key, value in sorted(workload.labels.items()))
+    return f"{workload} ({labels})"
 
 
 def join_names(names: Iterable[str], most: int = 12) -> str:
     """Formats sorted names for a message, with the number of omitted names."""
     ordered = sorted(names)
-    rest = f" and {len(ordered) - most} more" if len(ordered) > most else ""
-    return ", ".join(ordered[:most]) + rest if ordered else "none"
+    if not ordered:
+        return "none"
+
+    shown = ", ".join(ordered[:most])
+    if len(ordered) > most:
+        return f"{shown} and {len(ordered) - most} more"
+    return shown
 
 
 def runs(pod: Object) -> bool:
@@ -178,68 +215,84 @@ def pod_risks(
 ) -> dict[str, list[str]]:
     """Returns the risks of losing the pods whose UIDs are in ``hit``: violated PodDisruptionBudgets, workloads without
     a ready replica, lost etcd quorum, and system namespaces. ``pods`` are all pods of the affected namespaces."""
-    lost_uids = set(hit)
-    risks: dict[str, list[str]] = {"budget": [], "quorum": [], "outage": [], "system": []}
-    by_namespace: dict[str, list[Object]] = {}
-    ready = Counter[str]()
-    surviving = Counter[str]()
-    owners = dict[str, str]()
-    for pod in pods:
-        by_namespace.setdefault(pod["metadata"].get("namespace", ""), []).append(pod)
-        owner = owner_of(pod)
-        lost = pod["metadata"].get("uid", "") in lost_uids
-        if lost:
-            owners[owner] = f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
-        if is_serving(pod):
-            ready[owner] += 1
-            surviving[owner] += not lost
+    loss = _Loss(frozenset(hit))
+    return {
+        "budget": _budget_risks(pods, budgets, loss),
+        "quorum": _quorum_risks(pods, loss),
+        "outage": _outage_risks(pods, loss),
+        "system": system_risks(_namespace(pod) for pod in pods if loss.includes(pod)),
+    }
 
+
+@dataclass(frozen=True)
+class _Loss:
+    """The pods that a fault takes out of service."""
+
+    uids: frozenset[str]
+
+    def includes(self, pod: Object) -> bool:
+        return pod["metadata"].get("uid", "") in self.uids
+
+    def affects(self, pods: Iterable[Object]) -> bool:
+        return any(self.includes(pod) for pod in pods)
+
+    def remaining(self, pods: Iterable[Object]) -> int:
+        """Counts the pods that would still be serving."""
+        return sum(is_serving(pod) and not self.includes(pod) for pod in pods)
+
+
+def _budget_risks(pods: Sequence[Object], budgets: Iterable[Object], loss: _Loss) -> list[str]:
+    by_namespace = grouped((_namespace(pod), pod) for pod in pods)
+    risks = []
     for budget in budgets:
-        namespace = budget["metadata"].get("namespace", "")
         selector = (budget.get("spec") or {}).get("selector")
-        matched = [p for p in by_namespace.get(namespace, []) if selects(selector, labels_of(p))]
-        if not any(p["metadata"].get("uid", "") in lost_uids for p in matched):
+        in_namespace = by_namespace.get(_namespace(budget), [])
+        covered = [pod for pod in in_namespace if selects(selector, labels_of(pod))]
+        if not loss.affects(covered):
             continue
 
-        remaining = sum(
-            is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in matched
-        )
         # The controller's count includes replicas that do not exist at the moment.
-        expected = (budget.get("status") or {}).get("expectedPods") or len(matched)
+        expected = (budget.get("status") or {}).get("expectedPods") or len(covered)
         required = desired_healthy(budget, expected)
+        remaining = loss.remaining(covered)
         if remaining < required:
-            risks["budget"].append(
-                f"PodDisruptionBudget {namespace}/{budget['metadata']['name']} ({bound(budget)}) needs {required} "
+            risks.append(
+                f"PodDisruptionBudget {_full_name(budget)} ({bound(budget)}) needs {required} "
                 f"healthy, and {remaining} of {expected} would remain"
             )
-
-    for owner, name in sorted(owners.items()):
-        if ready[owner] and not surviving[owner]:
-            risks["outage"].append(
-                f"none of {ready[owner]} ready pods of {owner or f'pod {name}'} would remain"
-            )
-
-    members = [
-        p
-        for p in pods
-        if labels_of(p).items() >= ETCD.items() or node_roles.component_of(p) == "etcd"
-    ]
-    remaining = sum(
-        is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in members
-    )
-    if remaining < quorum(len(members)) and any(
-        p["metadata"].get("uid", "") in lost_uids for p in members
-    ):
-        risks["quorum"].append(_no_quorum(remaining, len(members)))
-
-    affected = {
-        p["metadata"].get("namespace", "")
-        for p in pods
-        if p["metadata"].get("uid", "") in lost_uids
-    }
-    system = filter(is_system, sorted(affected))
-    risks["system"] = [f"pods in the namespace {name} would be affected" for name in system]
     return risks
+
+
+def _quorum_risks(pods: Sequence[Object], loss: _Loss) -> list[str]:
+    members = [pod for pod in pods if _is_etcd(pod)]
+    remaining = loss.remaining(members)
+    if loss.affects(members) and remaining < quorum(len(members)):
+        return [_no_quorum(remaining, len(members))]
+    return []
+
+
+def _is_etcd(pod: Object) -> bool:
+    return labels_of(pod).items() >= ETCD.items() or node_roles.component_of(pod) == "etcd"
+
+
+def _outage_risks(pods: Sequence[Object], loss: _Loss) -> list[str]:
+    """Reports the controllers that have ready pods, and would have none left."""
+    by_owner = grouped((owner_of(pod), pod) for pod in pods)
+    risks = []
+    for owner in sorted(by_owner):
+        siblings = by_owner[owner]
+        lost = [pod for pod in siblings if loss.includes(pod)]
+        ready = sum(is_serving(pod) for pod in siblings)
+        if lost and ready and not loss.remaining(siblings):
+            subject = owner or f"pod {_full_name(lost[-1])}"
+            risks.append(f"none of {ready} ready pods of {subject} would remain")
+    return risks
+
+
+def system_risks(namespaces: Iterable[str]) -> list[str]:
+    """Returns the risk of a fault in each of the namespaces that belongs to the system."""
+    system = sorted(name for name in set(namespaces) if is_system(name))
+    return [f"pods in the namespace {name} would be affected" for name in system]
 
 
 def owner_of(pod: Object) -> str:

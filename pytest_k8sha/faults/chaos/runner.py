@@ -172,25 +172,31 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
         clock.pause(seconds)
 
     outage = baseline.outage()
-    subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
-    # The control run has no fault, so recovery clauses do not apply.
-    clauses = (
-        tuple(c for c in probe.objective.clauses if c.figure != "recovery")
-        if probe.objective
-        else ()
-    )
-    judgements = outage.judgements(Objective(clauses)) if clauses else []
-    if judge is not None:
-        for judgement in judgements:
-            if judgement.verdict is Verdict.FAILED:
-                judge.inconclusive(
-                    subject, f"it misses its objective even without a fault: {judgement}"
-                )
+    objective = _without_recovery(probe.objective)
+    judgements = outage.judgements(objective) if objective is not None else []
+    if judge is None:
+        return outage
 
-        if outage.broken or outage.never_up:
-            judge.inconclusive(subject, outage.broken or "it never answered")
-        judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
+    subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
+    for judgement in judgements:
+        if judgement.verdict is Verdict.FAILED:
+            judge.inconclusive(
+                subject, f"it misses its objective even without a fault: {judgement}"
+            )
+    if outage.broken or outage.never_up:
+        judge.inconclusive(subject, outage.broken or "it never answered")
+
+    judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
     return outage
+
+
+def _without_recovery(objective: Objective | None) -> Objective | None:
+    """Returns the part of an objective that applies to a run without a fault; None if there is none."""
+    if not objective:
+        return None
+
+    clauses = tuple(clause for clause in objective.clauses if clause.figure != "recovery")
+    return Objective(clauses) if clauses else None
 
 
 def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:

@@ -429,7 +429,10 @@ class ExperimentSpec(_Model):
 
 @dataclass(frozen=True)
 class ManifestFormat:
-    """The manifests of a chaos engine. Experiment files may contain them directly, without a K8shaExperiment."""
+    """The manifests of a chaos engine. Experiment files may contain them directly, without a K8shaExperiment::
+
+    ManifestFormat("Example Chaos", "chaos.example.com/v1")
+    """
 
     name: str
     api_version: str
@@ -460,7 +463,9 @@ def _fault_duration(manifest: dict[str, Any]) -> int | None:
 
 
 def order(name: str, action: str, **spec: Any) -> ExperimentSpec:
-    """Builds a spec in Python, with the keys and values of a file (``hold="5s"``, ``members={...}``).
+    """Builds the spec of an experiment in Python, with the keys and values of a file::
+
+        order("freeze-leader", "freeze", members={"component": "etcd", "which": "leader"}, hold="5s")
 
     Raises pydantic's ``ValidationError``.
     """

@@ -41,9 +41,11 @@ class Selected:
         selector: dict[str, Any] = {"namespaces": [self.namespace]}
         if self.labels:
             selector["labelSelectors"] = dict(self.labels)
-        return {"selector": selector, "mode": self.mode} | (
-            {} if self.value is None else {"value": str(self.value)}
-        )
+
+        spec: dict[str, Any] = {"selector": selector, "mode": self.mode}
+        if self.value is not None:
+            spec["value"] = str(self.value)
+        return spec
 
 
 def experiment(
@@ -119,8 +121,11 @@ def loss(pods: Selected, percent: float, **terms: Any) -> ExperimentSpec:
 
 def stress(pods: Selected, *, cpu: int = 0, memory: str = "", **terms: Any) -> ExperimentSpec:
     """Runs ``cpu`` busy workers, and allocates ``memory``, such as ``256MB``."""
-    stressors: dict[str, Any] = {"cpu": {"workers": cpu}} if cpu else {}
-    stressors |= {"memory": {"workers": 1, "size": memory}} if memory else {}
+    stressors: dict[str, Any] = {}
+    if cpu:
+        stressors["cpu"] = {"workers": cpu}
+    if memory:
+        stressors["memory"] = {"workers": 1, "size": memory}
     return experiment(pods, "StressChaos", {"stressors": stressors}, **terms)
 
 

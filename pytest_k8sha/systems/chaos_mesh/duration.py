@@ -26,25 +26,29 @@ def fault_duration(manifest: Object) -> int | None:
     spec = manifest.get("spec")
     if not isinstance(spec, dict):
         return None
+    if manifest.get("kind") == "Workflow":
+        return _workflow_duration(spec)
     if manifest.get("kind") == "Schedule":
         inner = started_object(manifest)
         return fault_duration(inner) if inner is not None else None
 
-    if manifest.get("kind") != "Workflow":
-        lasting = [
-            part
-            for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]
-            if not part.one_shot
-        ]
-        return max([0, *(_length(part.spec.get("duration")) or 0 for part in lasting)]) or None
+    longest = 0
+    for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]:
+        if not part.one_shot:
+            longest = max(longest, _length(part.spec.get("duration")) or 0)
+    return longest or None
 
+
+def _workflow_duration(spec: Object) -> int | None:
     spans = list[tuple[int, int]]()
     by_name = {str(template.get("name")): template for template in templates(spec)}
     _walk(by_name, str(spec.get("entry")), 0, None, spans, ())
     if not spans:
         return None
 
-    return max(end for _, end in spans) - max(begin for begin, _ in spans) or None
+    last_start = max(begin for begin, _ in spans)
+    last_end = max(end for _, end in spans)
+    return (last_end - last_start) or None
 
 
 def _length(text: object) -> int | None:
@@ -72,19 +76,19 @@ def _walk(
     kind = template.get("templateType")
     end = begin
     children = template.get("children")
-    for child in children if isinstance(children, list) else []:
-        ended = _walk(
-            by_name,
-            str(child),
-            end if kind == "Serial" else begin,
-            until,
-            spans,
-            (*ancestors, name),
-        )
-        end = max(end, ended)
+    if isinstance(children, list):
+        for child in children:
+            child_begin = end if kind == "Serial" else begin
+            child_end = _walk(by_name, str(child), child_begin, until, spans, (*ancestors, name))
+            end = max(end, child_end)
 
     embedded = parts({"kind": "Workflow", "spec": {"templates": [template]}})
-    spans += [(begin, begin if until is None or part.one_shot else until) for part in embedded]
+    for part in embedded:
+        if until is None or part.one_shot:
+            spans.append((begin, begin))
+        else:
+            spans.append((begin, until))
+
     # An experiment or Suspend template runs until its deadline.
     if until is not None and (embedded or kind == "Suspend"):
         return until

@@ -157,15 +157,18 @@ def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | Non
 
 
 def _clocks(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
+    """Returns the meter of a TimeChaos. None if the offset is too small, or if an affected container has no port."""
     offset = _seconds(spec.get("timeOffset", ""))
-    servers = {
-        name_of(pod): [port_of(pod, container["name"]) for container in _containers(spec, pod)]
-        for pod in pods
-    }
-    measurable = abs(offset) >= MIN_OFFSET and all(
-        ports and all(ports) for ports in servers.values()
-    )
-    return Clocks(cluster, servers, offset) if measurable else None
+    servers = {}
+    for pod in pods:
+        ports = [port_of(pod, container["name"]) for container in _containers(spec, pod)]
+        if not ports or not all(ports):
+            return None
+        servers[name_of(pod)] = ports
+
+    if abs(offset) < MIN_OFFSET:
+        return None
+    return Clocks(cluster, servers, offset)
 
 
 def _stress(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
@@ -197,14 +200,13 @@ def _size(text: str, containers: list[Object]) -> float:
     share = units.percent_of_memory(text)
     if share is None:
         return _bytes(text)
-    limits = [
-        ((container.get("resources") or {}).get("limits") or {}).get("memory")
-        for container in containers
-    ]
-    return min(
-        (float(quantity.parse(limit)) * share / 100 if limit else 0.0 for limit in limits),
-        default=0.0,
-    )
+
+    sizes = []
+    for container in containers:
+        limits = (container.get("resources") or {}).get("limits") or {}
+        limit = limits.get("memory")
+        sizes.append(float(quantity.parse(limit)) * share / 100 if limit else 0.0)
+    return min(sizes, default=0.0)
 
 
 def _containers(spec: Object, pod: Object) -> list[Object]:

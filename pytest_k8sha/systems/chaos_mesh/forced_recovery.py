@@ -292,29 +292,31 @@ def started(
 ) -> list[tuple[str, dict[str, Any]]]:
     """Returns the kind and metadata of the experiments and WorkflowNodes that descend from a Schedule or Workflow. This
     works after the owner is deleted, because its name is unique. ``kinds`` limits the search."""
-    owners = {(kind, name)}
-    descendants: dict[str, tuple[str, dict[str, Any]]] = {}
     listed: list[tuple[str, dict[str, Any]]] = []
     for child_kind in kinds or (*PARENT_KINDS, NODE, *POD_KINDS):
         with suppress(NotEvaluated):  # this kind is not installed
             items = client.resource(API_VERSION, child_kind).list(namespace)
             listed += [(child_kind, item["metadata"]) for item in items]
 
+    # Each round adds one generation, so an owner comes before its children.
+    owners = {(kind, name)}
+    descendants: dict[str, tuple[str, dict[str, Any]]] = {}
     while True:
-        children = [
-            (child_kind, meta)
-            for child_kind, meta in listed
-            if meta["uid"] not in descendants
-            and any(
-                (ref.get("kind"), ref.get("name")) in owners
-                for ref in meta.get("ownerReferences") or []
-            )
-        ]
-        if not children:
+        generation = []
+        for child_kind, metadata in listed:
+            if metadata["uid"] not in descendants and _is_owned_by(metadata, owners):
+                generation.append((child_kind, metadata))
+        if not generation:
             return list(descendants.values())
 
-        owners |= {(child_kind, meta["name"]) for child_kind, meta in children}
-        descendants |= {meta["uid"]: (child_kind, meta) for child_kind, meta in children}
+        for child_kind, metadata in generation:
+            owners.add((child_kind, metadata["name"]))
+            descendants[metadata["uid"]] = (child_kind, metadata)
+
+
+def _is_owned_by(metadata: Mapping[str, Any], owners: Collection[tuple[str, str]]) -> bool:
+    references = metadata.get("ownerReferences") or []
+    return any((owner.get("kind"), owner.get("name")) in owners for owner in references)
 
 
 def undo_entry(mesh: MeshObject, name: str, pods: Collection[str] = ()) -> dict[str, Any]:

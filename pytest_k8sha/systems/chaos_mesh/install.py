@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -87,16 +87,23 @@ def find(cluster: Cluster) -> Installation:
     controller = deployments[0]
     namespace = controller["metadata"]["namespace"]
     daemons = cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={DAEMON}")
-    containers = value_at(controller, "spec.template.spec.containers") or []
+    nodes = [pod["spec"].get("nodeName", "") for pod in daemons if is_ready(pod)]
     return Installation(
         namespace=namespace,
         wanted=int(controller.get("spec", {}).get("replicas", 1)),
         ready=int(controller.get("status", {}).get("readyReplicas") or 0),
-        daemons=frozenset(p["spec"].get("nodeName", "") for p in daemons if is_ready(p)),
-        settings={
-            str(v["name"]): str(v.get("value", "")) for c in containers for v in c.get("env") or []
-        },
+        daemons=frozenset(nodes),
+        settings=_environment_of(controller),
     )
+
+
+def _environment_of(deployment: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the variables of all containers of a Deployment."""
+    variables = {}
+    for container in value_at(deployment, "spec.template.spec.containers") or []:
+        for variable in container.get("env") or []:
+            variables[str(variable["name"])] = str(variable.get("value", ""))
+    return variables
 
 
 def controllers(cluster: Cluster, namespace: str) -> list[dict[str, Any]]:
@@ -115,18 +122,17 @@ def rights(
     """Returns the verb, resource and namespace (empty for all) of each required permission. See `usable` for the
     arguments."""
     needed = [(verb, plural(kind), namespace) for verb in VERBS]
+
     # The webhook `/validate-auth` checks these for the requesting user, with the lowercase kind as the resource.
-    needed += [
-        (verb, kind.lower(), space) for space in sorted(spaces) for verb in ("create", "update")
-    ]
-    needed += [
-        (verb, plural(child_kind), namespace)
-        for child_kind in sorted(started)
-        for verb in CHILD_VERBS
-    ]
-    return needed + [
-        (verb, plural(child_kind), "") for child_kind in sorted(swept) for verb in ("list", "patch")
-    ]
+    for target_namespace in sorted(spaces):
+        needed += [(verb, kind.lower(), target_namespace) for verb in ("create", "update")]
+
+    for child_kind in sorted(started):
+        needed += [(verb, plural(child_kind), namespace) for verb in CHILD_VERBS]
+
+    for child_kind in sorted(swept):
+        needed += [(verb, plural(child_kind), "") for verb in ("list", "patch")]
+    return needed
 
 
 def usable(

@@ -95,41 +95,45 @@ class Selection:
     def _nodes(self, nodes: Iterable[Object]) -> set[str] | None:
         """Returns the names of the selected nodes, or None for all nodes. ``nodes`` and ``nodeSelectors`` are combined,
         and select no pod if they match no node (``pkg/selector/pod/node_selector.go``, since Chaos Mesh 2.2)."""
-        names = self.selector.get("nodes") or []
-        labels = self.selector.get("nodeSelectors") or {}
-        if not names and not labels:
-            return None
+        names = set(self.selector.get("nodes") or [])
+        labels = self.selector.get("nodeSelectors")
+        if not labels:
+            return names or None
 
-        labelled = (
-            [n for n in nodes if selects({"matchLabels": labels}, labels_of(n))] if labels else []
-        )
-        return {*names, *(n["metadata"]["name"] for n in labelled)}
+        for node in nodes:
+            if selects({"matchLabels": labels}, labels_of(node)):
+                names.add(node["metadata"]["name"])
+        return names
 
     def _matches(self, pod: Object, node_names: set[str] | None) -> bool:
+        """Whether a pod passes all filters of the selector."""
         selector = self.selector
+        if pod["metadata"].get("namespace", "") not in self.namespaces:
+            return False
+        if node_names is not None and pod.get("spec", {}).get("nodeName") not in node_names:
+            return False
+
         labels = selector.get("labelSelectors") or {}
         expressions = selector.get("expressionSelectors") or []
-        return (
-            pod["metadata"].get("namespace", "") in self.namespaces
-            and (node_names is None or pod.get("spec", {}).get("nodeName") in node_names)
-            and selects({"matchLabels": labels, "matchExpressions": expressions}, labels_of(pod))
-            and selects(
-                {"matchLabels": selector.get("annotationSelectors") or {}}, annotations_of(pod)
-            )
-            and all(
-                _field(pod, path) == str(value)
-                for path, value in (selector.get("fieldSelectors") or {}).items()
-            )
-            and _phase(
-                str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or []
-            )
-        )
+        if not selects({"matchLabels": labels, "matchExpressions": expressions}, labels_of(pod)):
+            return False
+
+        annotations = selector.get("annotationSelectors") or {}
+        if not selects({"matchLabels": annotations}, annotations_of(pod)):
+            return False
+
+        fields = selector.get("fieldSelectors") or {}
+        if any(_field_text(pod, path) != str(value) for path, value in fields.items()):
+            return False
+
+        phase = str(pod.get("status", {}).get("phase", ""))
+        return _matches_phase(phase, selector.get("podPhaseSelectors") or [])
 
 
 KNOWN = frozenset({"namespaces", "pods", "podPhaseSelectors", *FILTERS})
 
 
-def _field(pod: Object, path: str) -> str:
+def _field_text(pod: Object, path: str) -> str:
     """Returns the value of a selectable field, such as ``spec.nodeName``, as a string."""
     field = value_at(pod, path)
     if isinstance(field, bool):
@@ -137,7 +141,7 @@ def _field(pod: Object, path: str) -> str:
     return "" if field is None else str(field)
 
 
-def _phase(phase: str, selectors: Sequence[str]) -> bool:
+def _matches_phase(phase: str, selectors: Sequence[str]) -> bool:
     """Whether a phase matches: ``[A, B]`` means A or B, and ``!A`` excludes A."""
     chosen = [selector for selector in selectors if not selector.startswith("!")]
     return (not chosen or phase in chosen) and f"!{phase}" not in selectors

@@ -74,13 +74,21 @@ class Status:
     @classmethod
     def of(cls, obj: Mapping[str, Any]) -> Status:
         status = obj.get("status") or {}
-        conditions = status.get("conditions") or []
         experiment = status.get("experiment") or {}
+        records = experiment.get("containerRecords") or []
+
+        conditions = {}
+        reasons = []
+        for condition in status.get("conditions") or []:
+            conditions[str(condition.get("type"))] = condition.get("status") == "True"
+            if condition.get("reason"):
+                reasons.append(str(condition["reason"]))
+
         return cls(
             desired=str(experiment.get("desiredPhase", "")),
-            conditions={str(c.get("type")): c.get("status") == "True" for c in conditions},
-            records=tuple(Record.of(record) for record in experiment.get("containerRecords") or []),
-            reasons=tuple(str(c["reason"]) for c in conditions if c.get("reason")),
+            conditions=conditions,
+            records=tuple(Record.of(record) for record in records),
+            reasons=tuple(reasons),
         )
 
     @property

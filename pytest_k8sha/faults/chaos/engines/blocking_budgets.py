@@ -77,11 +77,8 @@ class BlockingBudgets:
         now = clock.now()
         for namespace in sorted({target.namespace for target in refused}):
             budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list(namespace)
-            pods = [
-                pod
-                for pod in self._cluster.resource("v1", "Pod").list(namespace)
-                if not is_terminated(pod)
-            ]
+            listed = self._cluster.resource("v1", "Pod").list(namespace)
+            pods = [pod for pod in listed if not is_terminated(pod)]
             for pod in pods:
                 target = preflight.pod_target(pod)
                 if target not in refused:
@@ -89,19 +86,19 @@ class BlockingBudgets:
 
                 matching = [budget for budget in budgets if budget_selects(budget, pod["metadata"])]
                 blockage = self._blockage(matching, pods)
-                selected = {
-                    p["metadata"]["uid"]
-                    for b in matching
-                    for p in pods
-                    if budget_selects(b, p["metadata"])
-                }
-                if target not in self._since or self._since[target][0] != (blockage, selected):
-                    self._since[target] = (blockage, selected), now
 
-                unchanged = now - self._since[target][1]
-                if blockage and (
-                    timed_out if blockage.grace is None else unchanged >= blockage.grace
-                ):
+                # The grace period starts again whenever the cause, or the pods under the budgets, change.
+                state = (blockage, _selected_uids(matching, pods))
+                if target not in self._since or self._since[target][0] != state:
+                    self._since[target] = state, now
+                if not blockage:
+                    continue
+
+                _, since = self._since[target]
+                is_permanent = (
+                    timed_out if blockage.grace is None else now - since >= blockage.grace
+                )
+                if is_permanent:
                     blockages[target] = blockage
         return blockages
 
@@ -219,3 +216,12 @@ def _backs_off(pod: Object) -> bool:
     return any(
         "BackOff" in (value_at(container, "state.waiting.reason") or "") for container in containers
     )
+
+
+def _selected_uids(budgets: list[Object], pods: list[Object]) -> set[str]:
+    """Returns the UIDs of the pods that any of the budgets selects."""
+    uids = set()
+    for pod in pods:
+        if any(budget_selects(budget, pod["metadata"]) for budget in budgets):
+            uids.add(pod["metadata"]["uid"])
+    return uids

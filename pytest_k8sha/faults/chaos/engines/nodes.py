@@ -78,6 +78,7 @@ class NodesEngine:
         """Pods that the drain skips, because no controller would recreate them."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
+        """Returns the ready nodes that match the spec, and records the taints that each node has before the fault."""
         selection = _selection_of(order)
         nodes = self._cluster.resource("v1", "Node").list()
         names = [node["metadata"]["name"] for node in nodes]
@@ -86,24 +87,25 @@ class NodesEngine:
             problem = f"{order.name}: cluster {self._cluster.name} has no such node"
             raise UsageError(problem, value=", ".join(sorted(unknown)), allowed=names)
 
+        matching = [node for node in nodes if _fits(node, selection)]
         if order.spec.action == "partition":
-            provider_partitions(self._cluster)
-            if any(node_roles.is_control_plane(n) and _fits(n, selection) for n in nodes):
+            provider_partitions(self._cluster)  # raises if the provider has none
+            if any(node_roles.is_control_plane(node) for node in matching):
                 raise UsageError(
                     f"{order.name}: a control plane node cannot be partitioned from its own API server"
                 )
 
-        self._taints = {
-            name_of(n): {t for t in _taints(n) if not t.startswith(CONDITION_TAINT_PREFIX)}
-            for n in nodes
-        }
-        matching = [n for n in nodes if is_ready(n) and _fits(n, selection)]
-        targets = tuple(
-            Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in matching
-        )
-        return Candidates(
-            targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes)
-        )
+        self._taints = {name_of(node): _configured_taints(node) for node in nodes}
+
+        targets = []
+        for node in matching:
+            if is_ready(node):
+                targets.append(
+                    Target("Node", node["metadata"]["name"], uid=node["metadata"]["uid"])
+                )
+
+        instead = "" if targets else _why_no_target(selection, nodes)
+        return Candidates(tuple(targets), len(nodes), "nodes", instead)
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         if order.spec.action == "cordon":
@@ -287,6 +289,11 @@ def _taints(node: Object) -> set[str]:
         for t in (node.get("spec") or {}).get("taints") or []
         if t["effect"] != "PreferNoSchedule"
     }
+
+
+def _configured_taints(node: Object) -> set[str]:
+    """Like `_taints`, without those that Kubernetes adds and removes for the conditions of the node."""
+    return {key for key in _taints(node) if not key.startswith(CONDITION_TAINT_PREFIX)}
 
 
 def _fits(node: Object, selection: Nodes) -> bool:

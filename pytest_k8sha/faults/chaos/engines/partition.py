@@ -10,8 +10,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
 from pytest_k8sha.clusters.kube.objects import labels_of
+from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.providers.base import Address, SupportsPartitions
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
@@ -79,13 +81,12 @@ def partitioner_of(cluster: Cluster) -> Partitioner:
 def api_endpoints(cluster: Cluster) -> list[Address]:
     """Returns the addresses behind the Service ``kubernetes``."""
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice")
-    return [
-        Address(ip, port["port"], only_port=True)
-        for item in slices.list("default", labels="kubernetes.io/service-name=kubernetes")
-        for port in item.get("ports") or []
-        for endpoint in item.get("endpoints") or []
-        for ip in endpoint["addresses"]
-    ]
+    addresses = []
+    for item in slices.list("default", labels="kubernetes.io/service-name=kubernetes"):
+        ips = [ip for endpoint in item.get("endpoints") or [] for ip in endpoint["addresses"]]
+        for port in item.get("ports") or []:
+            addresses += [Address(ip, port["port"], only_port=True) for ip in ips]
+    return addresses
 
 
 class PartitionEngine:
@@ -125,35 +126,38 @@ class PartitionEngine:
         return self._pods_engine.steady(order)
 
     def inject(self, plan: Plan) -> None:
+        """Records what each target reaches on the other side, and then blocks that side."""
         other = _other_side(plan.order)
+        pods = self._cluster.resource("v1", "Pod")
+        targets = [pods.get(target.name, target.namespace) for target in plan.targets]
         uids = {target.uid for target in plan.targets}
-        targets = [
-            self._cluster.resource("v1", "Pod").get(t.name, t.namespace) for t in plan.targets
-        ]
         peers = [pod for pod in self._peers(other) if pod["metadata"]["uid"] not in uids]
-        for pod in (*targets, *peers):
-            if pod["spec"].get("hostNetwork"):
-                raise Inconclusive(
-                    f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned"
-                )
+        _reject_host_network([*targets, *peers])
 
         addresses = [address for pod in peers for address in _pod_addresses(pod)]
         api = self._api_addresses() if other.api_server else []
-        cuts = [(pod, self._partitioner.reaches(pod, [*addresses, *api])) for pod in targets]
+        cuts = self._measure_baseline(targets, [*addresses, *api])
+
+        other_side = [*addresses, *self._remote, *self._service_addresses(peers), *api]
+        blocked = list(dict.fromkeys(other_side))
         for pod, reached in cuts:
+            # It is recorded first, so that `recover` also undoes a partition that failed halfway.
+            self._cuts.append((pod, reached))
+            self._partitioner.partition(pod, blocked)
+
+    def _measure_baseline(
+        self, targets: Sequence[Object], addresses: Sequence[Address]
+    ) -> list[tuple[Object, list[Address]]]:
+        """Returns each target with the addresses that it reaches. Raises `Inconclusive` if one reaches none."""
+        baseline = [(pod, self._partitioner.reaches(pod, addresses)) for pod in targets]
+        for pod, reached in baseline:
             if not reached:
                 raise Inconclusive(
                     f"{preflight.pod_target(pod)} cannot reach the other side even without a partition, so the "
                     "effect of one cannot be measured",
-                    value=", ".join(map(str, [*addresses, *api])),
+                    value=", ".join(map(str, addresses)),
                 )
-
-        blocked = list(
-            dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api])
-        )
-        for pod, reached in cuts:
-            self._cuts.append((pod, reached))
-            self._partitioner.partition(pod, blocked)
+        return baseline
 
     def observe(self, plan: Plan) -> Observation:  # noqa: ARG002 - part of the Protocol
         def observe(pod: Object, before: list[Address]) -> Observation:
@@ -205,32 +209,42 @@ class PartitionEngine:
 
     def _service_addresses(self, peers: Sequence[Object]) -> list[Address]:
         """Returns the cluster IPs that lead to the peers. Inside the pod, their packets carry these addresses."""
-        return [
-            Address(ip, 0)
-            for namespace in sorted({pod["metadata"]["namespace"] for pod in peers})
-            for service in self._cluster.resource("v1", "Service").list(namespace)
-            if (selector := service["spec"].get("selector"))
-            and any(
-                p["metadata"]["namespace"] == namespace and selector.items() <= labels_of(p).items()
-                for p in peers
+        by_namespace = grouped((pod["metadata"]["namespace"], pod) for pod in peers)
+        addresses = []
+        for namespace in sorted(by_namespace):
+            for service in self._cluster.resource("v1", "Service").list(namespace):
+                selector = service["spec"].get("selector")
+                if any(covers(selector, labels_of(pod)) for pod in by_namespace[namespace]):
+                    addresses += [Address(ip, 0) for ip in _cluster_ips(service)]
+        return addresses
+
+
+def _cluster_ips(service: Object) -> list[str]:
+    """Returns the cluster IPs of a Service. A headless one has none."""
+    return [ip for ip in service["spec"].get("clusterIPs") or [] if ip != "None"]
+
+
+def _reject_host_network(pods: Sequence[Object]) -> None:
+    for pod in pods:
+        if pod["spec"].get("hostNetwork"):
+            raise Inconclusive(
+                f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned"
             )
-            for ip in service["spec"].get("clusterIPs") or []
-            if ip != "None"
-        ]
 
 
 def _pod_addresses(pod: Object) -> list[Address]:
-    """The port is used to measure the effect. Without a declared one, a refusal from port 9 shows connectivity too."""
-    ports = [
-        p
-        for c in pod["spec"]["containers"]
-        for p in c.get("ports") or []
-        if p.get("protocol", "TCP") == "TCP"
-    ]
-    return [
-        Address(ip["ip"], ports[0]["containerPort"] if ports else 9)
-        for ip in pod["status"].get("podIPs") or []
-    ]
+    """Returns the IPs of a pod, each with the port at which the effect is measured."""
+    port = _first_tcp_port(pod)
+    return [Address(entry["ip"], port) for entry in pod["status"].get("podIPs") or []]
+
+
+def _first_tcp_port(pod: Object) -> int:
+    """Without a declared port, returns 9. A refusal from a closed port shows connectivity too."""
+    for container in pod["spec"]["containers"]:
+        for port in container.get("ports") or []:
+            if port.get("protocol", "TCP") == "TCP":
+                return int(port["containerPort"])
+    return 9
 
 
 def _other_side(order: ExperimentSpec) -> OtherSide:

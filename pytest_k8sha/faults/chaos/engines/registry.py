@@ -44,22 +44,27 @@ MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]
 def engine_for(
     cluster: Cluster, order: ExperimentSpec, more: Engines = MappingProxyType({})
 ) -> ChaosEngine:
-    """Returns a new engine for the experiment. ``more`` adds engines by API group, as the
-    ``pytest_k8sha_chaos_engines`` hook does.
+    """Returns a new engine for the experiment::
+
+        spec = order("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
+        Experiment(cluster, spec, engine_for(cluster, spec)).run()
+
+    ``more`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.
 
     Raises `NotEvaluated` if no engine handles the API group of the manifest.
     """
-    block = order.spec.manifest
-    if order.spec.other_side is not None:
+    spec = order.spec
+    # A partition selects its targets with the block `pods`, but has an engine of its own.
+    if spec.other_side is not None:
         return PartitionEngine(cluster)
-    if order.spec.calls is not None:
+    if spec.calls is not None:
         from pytest_k8sha.faults.calls.engine import CallsEngine
 
         return CallsEngine(cluster)
-    if block is None:
-        return ENGINES[order.spec.block](cluster)
+    if spec.manifest is None:
+        return ENGINES[spec.block](cluster)
 
-    group = str(block.object.get("apiVersion", "")).partition("/")[0]
+    group = str(spec.manifest.object.get("apiVersion", "")).partition("/")[0]
     engines = {**MANIFESTS, **more}
     if group not in engines:
         raise NotEvaluated(

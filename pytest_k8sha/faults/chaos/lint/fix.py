@@ -76,20 +76,23 @@ def fix_file(path: Path, bundle: Bundle | None = None) -> list[LintFinding]:
 def _is_safe(
     old: str, new: str, chosen: list[LintFinding], path: str, bundle: Bundle | None
 ) -> bool:
+    """Whether an edited text has the same documents, changes only the edited ones, and has no more errors."""
     before, _ = tree.parse(old)
     after, mistakes = tree.parse(new)
-    if any(m.fatal for m in mistakes) or len(before) != len(after):
+    if any(mistake.fatal for mistake in mistakes) or len(before) != len(after):
         return False
 
-    touched = [(e.start[0], e.end[0]) for f in chosen for e in f.edits]
-    for left, right in zip(before, after, strict=True):
-        first = left.root.line
-        last = left.root.last_line
-        edited = any(start <= last and first <= end for start, end in touched)
-        if not edited and left.root.plain() != right.root.plain():
+    for original, result in zip(before, after, strict=True):
+        if not _is_edited(original.root, chosen) and original.root.plain() != result.root.plain():
             return False
 
-    errors = [
-        sum(f.severity == "error" for f in Linter(bundle).text(text, path)) for text in (old, new)
-    ]
-    return errors[1] <= errors[0]
+    return _count_errors(new, path, bundle) <= _count_errors(old, path, bundle)
+
+
+def _is_edited(node: tree.Node, findings: list[LintFinding]) -> bool:
+    edits = [edit for finding in findings for edit in finding.edits]
+    return any(edit.start[0] <= node.last_line and node.line <= edit.end[0] for edit in edits)
+
+
+def _count_errors(text: str, path: str, bundle: Bundle | None) -> int:
+    return sum(finding.severity == "error" for finding in Linter(bundle).text(text, path))

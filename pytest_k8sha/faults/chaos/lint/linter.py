@@ -81,23 +81,13 @@ class Linter:
         count = 0
         for document in documents:
             for root in objects(document.root):
-                if k8sha_experiment.is_own(root):
+                if self._lint_object(report, root, document):
                     count += 1
-                    embedded = k8sha_experiment.check(report, root)
-                    if embedded:
-                        self._object(report, embedded, document, k8sha_experiment.accepts(root))
-                elif match := self._object(report, root, document, k8sha_experiment.accepts(root)):
-                    count += 1
-                    k8sha_experiment.terms(report, root)
-                    self._collisions(report, root, *match)
 
         if not count and not report.findings:
-            groups = [*(linter.group for linter in CHAOS_LINTERS), terms.GROUP]
-            report.add(
-                k8sha_experiment.NOTHING,
-                None,
-                f"the file contains no object of {' or '.join(groups)}",
-            )
+            groups = [linter.group for linter in CHAOS_LINTERS]
+            message = f"the file contains no object of {' or '.join([*groups, terms.GROUP])}"
+            report.add(k8sha_experiment.NOTHING, None, message)
 
         kept, allowed = apart_by_comments(self._ordered(report.findings), lines)
         self.result.allowed += allowed
@@ -110,21 +100,31 @@ class Linter:
         """Lints an object that has no file. Positions are meaningless then; use ``field``."""
         return self.text(json.dumps(manifest, default=str), path)
 
-    def _object(
+    def _lint_object(self, report: Report, root: tree.Node, document: tree.Document) -> bool:
+        """Lints one object, and returns whether it is an experiment."""
+        accepted = k8sha_experiment.accepts(root)
+        if k8sha_experiment.is_own(root):
+            embedded = k8sha_experiment.check(report, root)
+            if embedded:
+                self._lint_manifest(report, embedded, document, accepted)
+            return True
+
+        match = self._lint_manifest(report, root, document, accepted)
+        if match is None:
+            return False
+
+        k8sha_experiment.terms(report, root)
+        self._report_collisions(report, root, *match)
+        return True
+
+    def _lint_manifest(
         self, report: Report, root: tree.Node, document: tree.Document, accepted: Collection[str]
     ) -> tuple[ManifestLinter, Identity] | None:
+        """Lints the manifest of an engine. Returns None if the object belongs to no engine."""
         first = len(report.findings)
-        match = None
-        for linter in CHAOS_LINTERS if version_and_kind(report, root) else ():
-            bundle = (
-                self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
-            )
-            identity = linter.check(report, root, bundle, document.shared)
-            if identity:
-                match = linter, identity
-                break
-
+        match = self._offer_to_engines(report, root, document)
         k8sha_experiment.drop_accepted(report, first, {*self._accept, *accepted})
+
         # An edit would change the aliases too, or break SOPS' checksum.
         if document.shared or "sops" in root.entries:
             report.findings[first:] = [
@@ -132,7 +132,22 @@ class Linter:
             ]
         return match
 
-    def _collisions(
+    def _offer_to_engines(
+        self, report: Report, root: tree.Node, document: tree.Document
+    ) -> tuple[ManifestLinter, Identity] | None:
+        """Calls the linter of each engine, until one recognizes the object."""
+        if version_and_kind(report, root) is None:
+            return None
+
+        for linter in CHAOS_LINTERS:
+            has_schemas = self.bundle and self.bundle.group in {"", linter.group}
+            bundle = self.bundle if has_schemas else None
+            identity = linter.check(report, root, bundle, document.shared)
+            if identity:
+                return linter, identity
+        return None
+
+    def _report_collisions(
         self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity
     ) -> None:
         kind, namespace, name = identity
@@ -159,17 +174,20 @@ class Linter:
                 )
 
     def _ordered(self, findings: list[LintFinding]) -> list[LintFinding]:
-        """Sorts findings by position. Drops a CRD pattern finding if a more specific rule reported the same value."""
-        reported = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
-        kept = [
-            f
-            for f in findings
-            if f.rule is not structure.PATTERN or (f.line, f.column) not in reported
-        ]
-        if self.strict:
-            kept = [replace(f, severity="error") if f.severity == "warning" else f for f in kept]
+        """Returns each finding once, sorted by position."""
+        explained = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
+        unique = {}
+        for finding in findings:
+            place = (finding.line, finding.column)
+            if finding.rule is structure.PATTERN and place in explained:
+                continue  # another rule says more about this value than the pattern of the CRD
 
-        unique = {(f.line, f.column, f.rule.id, f.message): f for f in kept}
+            key = (*place, finding.rule.id, finding.message)
+            if self.strict and finding.severity == "warning":
+                unique[key] = replace(finding, severity="error")
+            else:
+                unique[key] = finding
+
         return sorted(unique.values(), key=lambda f: (f.line, f.column, f.rule.id))
 
 
@@ -185,12 +203,13 @@ def files(paths: Iterable[Path]) -> list[Path]:
     """Expands folders to the manifests below them. Other paths are kept, even if they do not exist."""
     manifests: list[Path] = []
     for path in paths:
-        if path.is_dir():
-            listing = source.listing(path)
-            manifests += [
-                *listing.files,
-                *(Path(problem.path) for problem in listing.problems),
-            ] or [path / "*.yaml"]
-        else:
+        if not path.is_dir():
             manifests.append(path)
+            continue
+
+        # A folder that cannot be listed, or that has no manifest, gets a path that is reported as unreadable.
+        listing = source.listing(path)
+        unlisted = [Path(problem.path) for problem in listing.problems]
+        below = listing.files + unlisted
+        manifests += below or [path / "*.yaml"]
     return list(dict.fromkeys(manifests))

@@ -318,58 +318,55 @@ def to_schedule(report: Report, root: Node, kind: str) -> Edits:
 
     Returns no edit for JSON, for flow style, or if ``scheduler`` has anything but a one-line cron expression.
     """
-    spec = root.get("spec")
     kind_node = root.get("kind")
-    if (
-        spec is None
-        or kind_node is None
-        or kind not in BLOCKS
-        or spec.key is None
-        or len(spec.entries) < 2
-    ):
+    if kind not in BLOCKS or kind_node is None or not one_line(kind_node):
+        return ()
+
+    spec = root.get("spec")
+    if spec is None or spec.key is None or len(spec.entries) < 2:
+        return ()
+    if not _is_indented_block(report, spec, spec.key[0], spec.key[1]):
         return ()
 
     scheduler = spec.get("scheduler")
-    cron = spec.get("scheduler", "cron")
-    if scheduler is None or cron is None or scheduler.key is None or len(scheduler.entries) != 1:
+    if scheduler is None or scheduler.key is None or len(scheduler.entries) != 1:
         return ()
 
-    convertible = (
-        not spec.flow and one_line(cron) and one_line(kind_node) and isinstance(cron.value, str)
-    )
-    step = spec.column - spec.key[1]
-    first = spec.line
-    last = spec.last_line
-    is_indented = step >= 1 and first > spec.key[0]
-    if not (
-        convertible
-        and is_indented
-        and last < len(report.lines)
-        and text_edits.is_alone(report, scheduler)
-    ):
+    cron = scheduler.get("cron")
+    if cron is None or not isinstance(cron.value, str) or not one_line(cron):
+        return ()
+    if not text_edits.is_alone(report, scheduler):
         return ()
 
-    removed_lines = range(scheduler.key[0], scheduler.last_line + 1)
-    if any("\t" in report.lines[line][: spec.column] for line in range(first, last + 1)):
-        return ()
-
-    indent = " " * spec.column
-    extra_indent = " " * step
-    text = report.lines[cron.line][cron.column : cron.end[1]]
-    comments = text_edits.comments_of(
-        report, scheduler, removed_lines.start, removed_lines.stop - 1
-    )
-    head = [f"{indent}{comment}" for comment in comments]
-    head += [
-        f"{indent}schedule: {text}",
-        f"{indent}type: {kind}",
-        f"{indent}concurrencyPolicy: Forbid",
+    scheduler_lines = range(scheduler.key[0], scheduler.last_line + 1)
+    comments = text_edits.comments_of(report, scheduler, scheduler.key[0], scheduler.last_line)
+    expression = report.lines[cron.line][cron.column : cron.end[1]]
+    head = [
+        *comments,
+        f"schedule: {expression}",
+        f"type: {kind}",
+        "concurrencyPolicy: Forbid",
+        f"{BLOCKS[kind]}:",
     ]
-    head += [f"{indent}{BLOCKS[kind]}:"]
-    body = [line for line in range(first, last + 1) if line not in removed_lines]
-    moved = [
-        extra_indent + report.lines[line] if report.lines[line].strip() else report.lines[line]
-        for line in body
-    ]
-    text = report.newline.join([*head, *moved]) + report.newline
-    return (*replaced(kind_node, "Schedule"), Edit((first, 0), (last + 1, 0), text))
+    lines = [" " * spec.column + line for line in head]
+
+    # The experiment moves in by the step that the file already uses.
+    step = " " * (spec.column - spec.key[1])
+    for number in range(spec.line, spec.last_line + 1):
+        if number not in scheduler_lines:
+            line = report.lines[number]
+            lines.append(step + line if line.strip() else line)
+
+    text = report.newline.join(lines) + report.newline
+    return (*replaced(kind_node, "Schedule"), Edit((spec.line, 0), (spec.last_line + 1, 0), text))
+
+
+def _is_indented_block(report: Report, node: Node, key_line: int, key_column: int) -> bool:
+    """Whether a mapping has lines of its own below its key, and is indented with spaces."""
+    if node.flow or node.line <= key_line or node.column <= key_column:
+        return False
+    if node.last_line >= len(report.lines):
+        return False
+
+    lines = report.lines[node.line : node.last_line + 1]
+    return not any("\t" in line[: node.column] for line in lines)

@@ -16,6 +16,7 @@ from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, ONE_SHOT, 
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
 
 CRON = Rule(
     "CHL-601",
@@ -231,32 +232,55 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
     """Lints a Workflow. Returns the kinds and specs in its templates."""
     report = subject.report
     spec = subject.spec
-    templates = [t for t in (spec.get("templates") or spec).members if isinstance(t.value, dict)]
-    names: dict[str, Node] = {}
+    members = (spec.get("templates") or spec).members
+    templates = [member for member in members if isinstance(member.value, dict)]
+    by_name = _check_template_names(report, templates)
+
+    entry = spec.get("entry")
+    if entry is not None:
+        _check_reference(report, entry, by_name)
+
+    references = {name: _references(template) for name, template in by_name.items()}
+    for nodes in references.values():
+        for node in nodes:
+            _check_reference(report, node, by_name)
+
+    inner_specs = []
+    for template in templates:
+        inner_specs += _template(subject, template)
+
+    if entry is not None and isinstance(entry.value, str) and entry.value in by_name:
+        _reach(subject, entry.value, by_name, references)
+    return inner_specs
+
+
+def _check_template_names(report: Report, templates: list[Node]) -> dict[str, Node]:
+    """Reports invalid and repeated names. Returns the first template of each name."""
+    by_name: dict[str, Node] = {}
     for template in templates:
         name = template.get("name")
-        if name is not None and isinstance(name.value, str):
-            if name.value in names:
-                report.add(TWICE, name, f"{short(name.value)!r} is given twice")
-            elif not units.is_subdomain(name.value):
-                message = f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
-                report.add(ENTRY, name, message)
-            names.setdefault(name.value, template)
+        if name is None or not isinstance(name.value, str):
+            continue
 
-    references = {name: _references(template) for name, template in names.items()}
-    entry = spec.get("entry")
-    for node in [
-        *([entry] if entry is not None else []),
-        *(n for nodes in references.values() for n in nodes),
-    ]:
-        if isinstance(node.value, str) and node.value not in names:
-            hint = f"; there is {near!r}" if (near := nearest(node.value, names)) else ""
-            report.add(ENTRY, node, f"no template is named {short(node.value)!r}{hint}")
+        if name.value in by_name:
+            report.add(TWICE, name, f"{short(name.value)!r} is given twice")
+        elif not units.is_subdomain(name.value):
+            message = (
+                f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
+            )
+            report.add(ENTRY, name, message)
+        by_name.setdefault(name.value, template)
+    return by_name
 
-    inner_specs = [inner for template in templates for inner in _template(subject, template)]
-    if entry is not None and isinstance(entry.value, str) and entry.value in names:
-        _reach(subject, entry.value, names, references)
-    return inner_specs
+
+def _check_reference(report: Report, node: Node, templates: dict[str, Node]) -> None:
+    """Reports a reference to a template that does not exist."""
+    if not isinstance(node.value, str) or node.value in templates:
+        return
+
+    similar = nearest(node.value, templates)
+    hint = f"; there is {similar!r}" if similar else ""
+    report.add(ENTRY, node, f"no template is named {short(node.value)!r}{hint}")
 
 
 def _references(template: Node) -> list[Node]:

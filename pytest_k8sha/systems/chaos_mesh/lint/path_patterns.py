@@ -21,17 +21,25 @@ def is_valid(pattern: str) -> bool:
 def reaches_below(pattern: str, folder: str) -> bool:
     """Whether the pattern can match a file under the directory."""
     parts = pattern.split("/")
-    reached = _skipping(parts, {0})
+
+    # A ** can match any number of names, so several positions in the pattern are followed at once.
+    positions = _skipping(parts, {0})
     for name in folder.rstrip("/").split("/"):
-        fits = [
-            at
-            for at in reached
-            if at < len(parts) and (parts[at] == ANY_DEPTH or fnmatchcase(name, parts[at]))
-        ]
-        reached = _skipping(parts, {at if parts[at] == ANY_DEPTH else at + 1 for at in fits})
+        positions = _skipping(parts, _positions_after(name, parts, positions))
 
     # The rest of the pattern must match a file name; an empty segment (a double or trailing slash) matches none.
-    return any(parts[at:] and all(parts[at:]) for at in reached)
+    return any(parts[at:] and all(parts[at:]) for at in positions)
+
+
+def _positions_after(name: str, parts: list[str], positions: set[int]) -> set[int]:
+    """Returns the positions in a pattern after it has matched one more name of a path."""
+    following = set()
+    for at in positions - {len(parts)}:
+        if parts[at] == ANY_DEPTH:
+            following.add(at)
+        elif fnmatchcase(name, parts[at]):
+            following.add(at + 1)
+    return following
 
 
 def _skipping(parts: list[str], positions: set[int]) -> set[int]:

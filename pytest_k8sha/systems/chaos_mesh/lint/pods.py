@@ -10,6 +10,8 @@ from pytest_k8sha.rules.lint.engine.structure import short
 from pytest_k8sha.systems.chaos_mesh.lint import timing
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.rules.lint.engine.finding import Report
     from pytest_k8sha.systems.chaos_mesh.lint.rule_context import Subject
 
 CONTAINERS = Rule(
@@ -111,11 +113,10 @@ def pod(subject: Subject) -> None:
     spec = subject.spec
     action = subject.action
     names = spec.entries.get("containerNames")
-    missing = (names is None or not names.value) and (
-        id(spec),
-        "containerNames",
-    ) not in report.excused
-    if action == "container-kill" and missing:
+    is_missing = names is None or not names.value
+    # The rule for the containerName of 1.x may have explained that already.
+    is_excused = (id(spec), "containerNames") in report.excused
+    if action == "container-kill" and is_missing and not is_excused:
         report.add(CONTAINERS, names or spec.get("action"), "it needs containerNames")
     if action == "pod-kill" and names is not None:
         report.add(GRACE, names, "pod-kill deletes the whole pod", key=True)
@@ -126,15 +127,18 @@ def pod(subject: Subject) -> None:
 
 
 def stress(subject: Subject) -> None:
+    """Lints a StressChaos."""
     report = subject.report
     spec = subject.spec
     stressors = spec.get("stressors")
     raw = spec.get("stressngStressors")
-    stressor_names = [name for name in ("cpu", "memory", "vm") if spec.get("stressors", name)]
-    has_none = not stressor_names and (raw is None or raw.value == "")
+
+    has_stressor = any(spec.get("stressors", name) for name in ("cpu", "memory", "vm"))
+    has_none = not has_stressor and (raw is None or raw.value == "")
+    # The schema check reports stressors of another type.
     if has_none and (stressors is None or isinstance(stressors.value, dict)):
         report.add(NO_STRESSOR, stressors or spec, "there is no stressor", key=True)
-    if stressor_names and raw is not None and raw.value:
+    if has_stressor and raw is not None and raw.value:
         report.add(TWO_STRESSORS, stressors, "stressngStressors is used instead", key=True)
 
     for name in ("cpu", "memory"):
@@ -147,21 +151,31 @@ def stress(subject: Subject) -> None:
         report.add(NO_LOAD, load, "a load of zero")
 
     memory = spec.get("stressors", "memory")
-    size = spec.get("stressors", "memory", "size")
-    if memory is not None and (size is None or size.value == "") and memory.get("options") is None:
-        report.add(NO_LOAD, size or memory, "without size no memory is allocated", key=True)
-    if size is not None and isinstance(size.value, str) and size.value:
-        percent = units.percent_of_memory(size.value)
-        if percent is not None and 0 < percent <= 100:
-            return
-        if percent == 0 or (
-            units.is_size(size.value) and not size.value.strip("0. kKmMgGtTpPiIbB")
-        ):
-            report.add(NO_LOAD, size, f"{size.value!r} allocates no memory")
-        elif percent is not None or not units.is_size(size.value):
-            report.add(
-                SIZE, size, f"{short(size.value)!r} is not a size or a percentage from 1% to 100%"
-            )
+    if memory is not None:
+        _check_memory_size(report, memory)
+
+
+def _check_memory_size(report: Report, memory: Node) -> None:
+    size = memory.get("size")
+    if size is None or size.value == "":
+        if memory.get("options") is None:
+            report.add(NO_LOAD, size or memory, "without size no memory is allocated", key=True)
+        return
+    if not isinstance(size.value, str):
+        return
+
+    percent = units.percent_of_memory(size.value)
+    if percent is not None and 0 < percent <= 100:
+        return
+
+    is_size = units.is_size(size.value)
+    has_only_zeros = not size.value.strip("0. kKmMgGtTpPiIbB")
+    if percent == 0 or (is_size and has_only_zeros):
+        report.add(NO_LOAD, size, f"{size.value!r} allocates no memory")
+    elif percent is not None or not is_size:
+        report.add(
+            SIZE, size, f"{short(size.value)!r} is not a size or a percentage from 1% to 100%"
+        )
 
 
 def time(subject: Subject) -> None:

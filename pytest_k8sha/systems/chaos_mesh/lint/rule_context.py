@@ -1,4 +1,8 @@
-"""The input of a rule: one experiment, standalone or embedded in another object."""
+"""The input of a rule: one experiment, standalone or embedded in another object.
+
+A rule is a function that takes a `Subject`, and calls ``subject.report.add`` with a `Rule` and the YAML node at fault.
+`objects.RULES` lists the functions of each kind.
+"""
 
 from __future__ import annotations
 

@@ -201,34 +201,48 @@ def _mode(report: Report, holder: Node) -> None:
 
 
 def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> None:
+    """Lints a selector. ``holder`` is the mapping that has it, with its ``mode``."""
     report = subject.report
     pods = selector.get("pods")
-    filters = [name for name in FILTERS if (node := selector.get(name)) is not None and node.value]
+    filters = [name for name in FILTERS if _has_value(selector.get(name))]
+
     _namespaces(subject, selector, pods, hits=hits)
     if pods is not None and isinstance(pods.value, dict):
         _pods(report, pods, filters, hits=hits)
     elif not filters:
-        mode = holder.text("mode")
-        if mode == "all" or (mode == "fixed-percent" and holder.text("value") == "100"):
-            report.add(
-                ALL_PODS, selector, "it has no filter, and the mode selects all pods", key=True
-            )
-
-        phases = selector.get("podPhaseSelectors")
-        if hits and subject.action != "pod-kill" and (phases is None or not phases.value):
-            report.add(FINISHED, selector, "completed pods of Jobs are also selected", key=True)
-
-    if selector.get("nodes") and (node_selectors := selector.get("nodeSelectors")):
-        report.add(UNION, node_selectors, "is added to nodes", key=True)
-
-    for node in selector.members_at("nodes"):
-        if isinstance(node.value, str) and not units.is_subdomain(node.value):
-            report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
+        _check_unfiltered(subject, selector, holder, hits=hits)
+    _check_nodes(report, selector)
 
     allowed_phases = PHASES if subject.action == "pod-kill" else {"Running"}
     _fields(report, selector, allowed_phases)
     _phases(report, selector, allowed_phases)
     _labels(report, selector)
+
+
+def _has_value(node: Node | None) -> bool:
+    return node is not None and bool(node.value)
+
+
+def _check_unfiltered(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> None:
+    """Lints a selector that matches every pod of its namespaces."""
+    report = subject.report
+    mode = holder.text("mode")
+    if mode == "all" or (mode == "fixed-percent" and holder.text("value") == "100"):
+        report.add(ALL_PODS, selector, "it has no filter, and the mode selects all pods", key=True)
+
+    has_phases = _has_value(selector.get("podPhaseSelectors"))
+    if hits and subject.action != "pod-kill" and not has_phases:
+        report.add(FINISHED, selector, "completed pods of Jobs are also selected", key=True)
+
+
+def _check_nodes(report: Report, selector: Node) -> None:
+    node_selectors = selector.get("nodeSelectors")
+    if selector.get("nodes") and node_selectors:
+        report.add(UNION, node_selectors, "is added to nodes", key=True)
+
+    for node in selector.members_at("nodes"):
+        if isinstance(node.value, str) and not units.is_subdomain(node.value):
+            report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
 
 
 def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bool) -> None:

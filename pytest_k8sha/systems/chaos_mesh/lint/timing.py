@@ -105,13 +105,19 @@ def check(subject: Subject) -> None:
         report.add(UNUSED, node, f"{subject.action} happens once", key=True)
     elif node.value == "":
         report.add(EMPTY, node, "an empty duration counts as none: the experiment never expires")
-    elif (
-        length := parsed(report, node, FOREVER if subject.kind == "TimeChaos" else DURATION)
-    ) is not None:
-        if length <= 0:
-            report.add(NOT_POSITIVE, node, f"{node.value!r} expires immediately")
-        elif length > units.DAY:
-            report.add(LONG, node, f"{node.value!r} is longer than a day")
+    else:
+        _check_length(report, node, FOREVER if subject.kind == "TimeChaos" else DURATION)
+
+
+def _check_length(report: Report, node: Node, if_invalid: Rule) -> None:
+    length = parsed(report, node, if_invalid)
+    if length is None:
+        return
+
+    if length <= 0:
+        report.add(NOT_POSITIVE, node, f"{node.value!r} expires immediately")
+    elif length > units.DAY:
+        report.add(LONG, node, f"{node.value!r} is longer than a day")
 
 
 def parsed(report: Report, node: Node | None, rule: Rule = DURATION) -> int | None:
