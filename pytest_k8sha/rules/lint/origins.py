@@ -265,15 +265,29 @@ def _descend(node: tree.Node, steps: Steps) -> tuple[int, tree.Node]:
 
 def _line_of(steps: Sequence[tuple[str | int, tree.Node]], file: Path) -> Position | None:
     """Searches the text of a template or kustomization for the keys in order, and returns the last that it has."""
+    if not steps:
+        return None
+
     text = text_of(file)
+    _, root = steps[0]
+    start = _start_of_document(text, root.text("kind") or "")
     position = None
-    kind = re.escape(steps[0][1].text("kind") or "") if steps else ""
-    start = match.start() if kind and (match := re.search(rf"(?m)^kind: *{kind}\b", text)) else 0
-    start = text.rfind("\n---", 0, start) + 1
     for step, _ in steps:
-        if step and (
-            match := re.compile(rf"(?m)^[ -]*({re.escape(str(step))}):").search(text, start)
-        ):
+        if not step:
+            continue
+
+        match = re.compile(rf"(?m)^[ -]*({re.escape(str(step))}):").search(text, start)
+        if match:
             start = match.start(1)
-            position = str(file), text.count("\n", 0, start) + 1, start - match.start() + 1
+            line = text.count("\n", 0, start) + 1
+            column = start - match.start() + 1
+            position = str(file), line, column
     return position
+
+
+def _start_of_document(text: str, kind: str) -> int:
+    """Returns the offset of the first document of a kind, or 0."""
+    match = re.search(rf"(?m)^kind: *{re.escape(kind)}\b", text) if kind else None
+    if match is None:
+        return 0
+    return text.rfind("\n---", 0, match.start()) + 1

@@ -214,23 +214,31 @@ def _kustomize(folder: Path) -> Completed:
 
 def _other_cause(package: Package, release: Release) -> str:
     """Returns why a kustomization that kustomize refuses may still be deployed; empty if nothing suggests that."""
-    if package.file == package.folder:  # the linter has listed the files of a release's folder
-        folder = real_path(package.folder)
-        ignores_files = any(
-            os.path.lexists(parent / ".sourceignore") for parent in (folder, *folder.parents)
-        )
-        below = [real_path(file).parts[len(folder.parts) :] for file in package.manifests]
-        has_hidden_files = any(part.startswith(".") for parts in below for part in parts)
-        if ignores_files or has_hidden_files or not release.builds_folders:
-            return "kustomize does not build it, but its release may read other files"
+    is_listed_by_linter = package.file == package.folder
+    if is_listed_by_linter and (_may_ignore_files(package) or not release.builds_folders):
+        return "kustomize does not build it, but its release may read other files"
     if release.path is not None and len(package.inputs) <= 1 and not package.refusal:
         return "has no resources, which its controller may accept"
 
-    if any(map(_is_template, (*package.kustomizations, *package.manifests, *package.patches))):
+    files = (*package.kustomizations, *package.manifests, *package.patches)
+    if any(_is_template(file) for file in files):
         return "has a file that is a template"
-    if any(map(_is_encrypted, package.inputs)):
+    if any(_is_encrypted(file) for file in package.inputs):
         return "has a file that is encrypted"
     return ""
+
+
+def _may_ignore_files(package: Package) -> bool:
+    """Whether a release may leave out files of its folder: hidden ones, or those that a ``.sourceignore`` names."""
+    folder = real_path(package.folder)
+    if any(os.path.lexists(parent / ".sourceignore") for parent in (folder, *folder.parents)):
+        return True
+
+    for file in package.manifests:
+        below_folder = real_path(file).parts[len(folder.parts) :]
+        if any(part.startswith(".") for part in below_folder):
+            return True
+    return False
 
 
 def _is_template(file: Path) -> bool:

@@ -119,30 +119,36 @@ def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
 def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
     """No binding grants anonymous or all authenticated users more than the defaults, and no manifest widens a role that
     every cluster binds to them. Bindings to all service accounts are reported by `default_accounts`."""
+
+    def is_public(name: str) -> bool:
+        return name in PUBLIC_SUBJECTS and name != ALL_ACCOUNTS
+
     roles = _roles(applied)
     reported = set()
-    for manifest, subjects in _bindings(
-        applied, lambda name: name in PUBLIC_SUBJECTS and name != ALL_ACCOUNTS
-    ):
+    for manifest, subjects in _bindings(applied, is_public):
+        # One rule for each subject is enough.
         excess = [grant for name in subjects for grant in roles.grants(manifest.data, name)[:1]]
-        reported |= {grant.role for grant in excess}
-        yield from [_failed(manifest, grant, "subjects") for grant in excess] or [
-            _without_finding(manifest, roles)
-        ]
+        if not excess:
+            yield _without_finding(manifest, roles)
+        for grant in excess:
+            reported.add(grant.role)
+            yield _failed(manifest, grant, "subjects")
 
     for manifest in _of_kind(applied, RBAC, "Role", "ClusterRole"):
-        is_bound = manifest.name.startswith(
-            "system:" if manifest.kind == "ClusterRole" else "kubeadm:"
-        )
-        if (
-            is_bound
-            and manifest.name in grants.DEFAULT_BINDINGS
-            and f"{manifest.kind} {manifest.name}" not in reported
-        ):
-            reference = {"kind": manifest.kind, "name": manifest.name}
-            binding = {**manifest.data, "kind": f"{manifest.kind}Binding", "roleRef": reference}
-            excess = roles.grants(binding, grants.DEFAULT_BINDINGS[manifest.name][-1])
-            yield from (_failed(manifest, grant, "rules") for grant in excess[:1])
+        if not _is_bound_by_default(manifest) or f"{manifest.kind} {manifest.name}" in reported:
+            continue
+
+        # The binding that every cluster has is not among the manifests.
+        reference = {"kind": manifest.kind, "name": manifest.name}
+        binding = {**manifest.data, "kind": f"{manifest.kind}Binding", "roleRef": reference}
+        excess = roles.grants(binding, grants.DEFAULT_BINDINGS[manifest.name][-1])
+        if excess:
+            yield _failed(manifest, excess[0], "rules")
+
+
+def _is_bound_by_default(role: Manifest) -> bool:
+    prefix = "system:" if role.kind == "ClusterRole" else "kubeadm:"
+    return role.name.startswith(prefix) and role.name in grants.DEFAULT_BINDINGS
 
 
 def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:

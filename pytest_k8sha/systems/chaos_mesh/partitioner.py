@@ -38,7 +38,13 @@ def external_targets(addresses: Sequence[Address], service_ips: Collection[str])
             value=ipv6,
         )
 
-    return sorted({str(a) if a.only_port and a.ip not in service_ips else a.ip for a in addresses})
+    targets = set()
+    for address in addresses:
+        if address.only_port and address.ip not in service_ips:
+            targets.add(str(address))
+        else:
+            targets.add(address.ip)
+    return sorted(targets)
 
 
 class MeshPartitioner:

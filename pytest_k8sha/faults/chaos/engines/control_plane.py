@@ -162,13 +162,10 @@ class MembersEngine:
         return len(members) or int(self._cluster.capabilities.counts.get("members") or 1)
 
     def _observe_target(self, experiment: ExperimentSpec, target: Target) -> Observation:
+        """Measures the effect of the action on one member."""
         match experiment.spec.action:
             case "restart":
-                now = self._cluster.faults.instance(target.kind, target.member)
-                restarted = bool(now) and now != self._before.get(target)
-                return Observation(
-                    restarted, f"{target} is {'a new' if restarted else 'still the same'} process"
-                )
+                return self._is_restarted(target)
             case "fill":
                 alarmed = etcd_space.nospace_alarms(self._cluster.etcd)
                 description = f"{etcd_space.ALARM} is raised by {', '.join(alarmed) or 'no member'}"
@@ -176,15 +173,21 @@ class MembersEngine:
             case "cut":
                 return self._is_partitioned(target)
             case "delay":
+                # The latency is for one way, so a round trip takes twice as long.
                 return self._is_slow(target, 2 * (experiment.spec.latency or 0.0))
             # The process exists, but has no port to probe.
             case "freeze" if _listener(self._cluster, target) is None:
                 halted = self._cluster.faults.halted(target.kind, target.member)
-                return Observation(
-                    halted, f"{target} {'is stopped' if halted else 'is still running'}"
-                )
+                state = "is stopped" if halted else "is still running"
+                return Observation(halted, f"{target} {state}")
             case _:
                 return self._is_silent(target)
+
+    def _is_restarted(self, target: Target) -> Observation:
+        instance = self._cluster.faults.instance(target.kind, target.member)
+        if instance and instance != self._before.get(target):
+            return Observation(holds=True, seen=f"{target} is a new process")
+        return Observation(holds=False, seen=f"{target} is still the same process")
 
     def _is_silent(self, target: Target) -> Observation:
         listener = _listener(self._cluster, target)

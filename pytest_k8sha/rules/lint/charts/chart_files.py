@@ -125,13 +125,13 @@ def add_dependencies(
     subcharts = [
         path for path in files if path.name == CHART and path.parent.parent == _ROOT / "charts"
     ]
-    present = {str(mapping_in(text(files, path)).get("name")) for path in subcharts}
+    vendored = {str(mapping_in(text(files, path)).get("name")) for path in subcharts}
     declared = dependencies_in(text(files, _ROOT / CHART), text(files, _ROOT / "requirements.yaml"))
     parents = (*parents, real_path(folder))
     missing = MissingDependencies()
 
     for number, (name, repository) in enumerate(declared.items()):
-        if name in present:
+        if name in vendored:
             continue
 
         is_local = not repository or repository.startswith("file://")

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint import mistakes
-from pytest_k8sha.rules.lint.containers.pods import Container, File, is_within
+from pytest_k8sha.rules.lint.containers.pods import Container, File, Mount, is_within
 from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
 from pytest_k8sha.rules.lint.system_rules import Server, image_of, server_of
@@ -75,34 +75,41 @@ def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Findi
 
 
 def _unread_files(container: Container, server: Server) -> Iterator[Finding]:
+    """Reports a configuration file that is mounted where the server does not look for it."""
     if has_unseen_init_scripts(container):
         return
 
-    directories = [
-        *server.config_paths,
-        INIT_SCRIPTS,
-        *filter(None, [server.data_directory(container)]),
-    ]
+    directories = [*server.config_paths, INIT_SCRIPTS]
+    data_directory = server.data_directory(container)
+    if data_directory:
+        directories.append(data_directory)
+
     for file in container.files:
         file_name = basename(file.path)
-        remedy = next(
-            (text for name, text in server.config_files.items() if re.fullmatch(name, file_name)),
-            "",
-        )
-        if (
-            not remedy
-            or any(is_within(file.path, path) for path in directories)
-            or _is_mentioned(container, file)
+        remedy = _remedy_for_unread(server, file_name)
+        if not remedy:
+            continue
+        if any(is_within(file.path, path) for path in directories) or _is_mentioned(
+            container, file
         ):
             continue
 
         code = f"file-not-read:{file_name}"
         remedy = remedy.format(path=file.path)
         message = f"{file.path} is mounted, but the server does not read that path, and no argument names it"
+        # A file or a variable that the linter cannot see may name it.
         is_uncertain = container.unseen_mounts or container.may_import("")
         yield mistakes.IGNORED.failed(
             code, file.mount.location, message, remedy, "warning" if is_uncertain else None
         )
+
+
+def _remedy_for_unread(server: Server, file_name: str) -> str:
+    """Returns an empty string if the name is not that of one of the server's configuration files."""
+    for pattern, remedy in server.config_files.items():
+        if re.fullmatch(pattern, file_name):
+            return remedy
+    return ""
 
 
 def _is_mentioned(container: Container, file: File) -> bool:
@@ -117,41 +124,38 @@ def _is_mentioned(container: Container, file: File) -> bool:
 
 
 def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
-    """Applies only if the path of a claim suggests that it is meant for the data."""
-    claims = [mount for mount in container.mounts if "persistentVolumeClaim" in mount.volume]
-    claims = [
-        mount
-        for mount in claims
-        if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)
-    ]
-    claims = [
-        mount for mount in claims if not re.search(r"backup|dump|log|conf|init|^/etc/", mount.path)
-    ]
+    """Reports a server that has a claim for its data, but keeps the data elsewhere."""
+    claims = [mount for mount in container.mounts if _is_claim_for_data(container, mount)]
     directory = server.data_directory(container) if claims else None
     if not directory or "$" in directory or not directory.startswith("/"):
         return
 
     mount = container.mount_of(directory)
     volume = server.image_volume(container)
+    is_in_image_volume = bool(volume) and is_within(directory, volume)
     if mount is None and not any(is_within(claim.path, directory) for claim in claims):
         message = f"the server keeps its data in {directory}, but the claim is mounted at {claims[0].path}"
-    elif (
-        mount in claims
-        and volume
-        and is_within(directory, volume)
-        and not is_within(mount.path, volume)
-    ):
+    elif mount in claims and is_in_image_volume and not is_within(mount.path, volume):
         message = f"the image declares the volume {volume}, which containerd mounts over the claim at {mount.path}"
     else:
         return
 
-    target = volume if volume and is_within(directory, volume) else directory
+    target = volume if is_in_image_volume else directory
     at = (mount or claims[0]).location
     message = f"{message}, so the data is not on the claim"
     remedy = f"dump any existing data first, then mount the claim at {target}"
     yield mistakes.DATA_DIRECTORY.failed(
         "data-not-on-claim", at, message, remedy, "warning" if mount else None
     )
+
+
+def _is_claim_for_data(container: Container, mount: Mount) -> bool:
+    """Whether a mount is a claim whose path suggests that it is meant for the server's data."""
+    if "persistentVolumeClaim" not in mount.volume:
+        return False
+    if re.search(r"backup|dump|log|conf|init|^/etc/", mount.path):
+        return False
+    return bool(re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path))
 
 
 def _separate_servers(container: Container, server: Server) -> Iterator[Finding]:

@@ -206,12 +206,15 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
 
 
 def _runs(obj: Object, pattern: str) -> bool:
-    containers = find(Field(obj, FieldPath(obj)), "spec.template.spec.containers[]")
-    lines = (
-        "".join(f"{part.value} " for part in find(each, "{image,command[],args[]}"))
-        for each in containers
-    )
-    return not pattern or any(re.search(pattern, line) for line in lines)
+    """Whether the image and command line of any container of a workload match a pattern. An empty one always does."""
+    if not pattern:
+        return True
+
+    for container in find(Field(obj, FieldPath(obj)), "spec.template.spec.containers[]"):
+        line = "".join(f"{part.value} " for part in find(container, "{image,command[],args[]}"))
+        if re.search(pattern, line):
+            return True
+    return False
 
 
 def _text(obj: Object, path: str, default: str = "") -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.rules.lint.engine.finding import FieldPath
@@ -42,31 +42,18 @@ class Link:
     @classmethod
     def of(cls, reference: Reference, source: Manifest, field: Field) -> Link | None:
         """Returns None for an optional reference, a variable, and a kind that the declaration does not have."""
-        beside = field.siblings
-        kinds = kinds_in(reference.to)
+        siblings = field.siblings
+        kind = _target_kind(reference, siblings)
         match = re.fullmatch(reference.form, field.value) if isinstance(field.value, str) else None
-        group = (
-            beside.get("group")
-            or beside.get("apiGroup")
-            or str(beside.get("apiVersion")).rpartition("/")[0]
-        )
-        if reference.to == "*":
-            kinds = ((str(group), str(beside.get("kind"))),)
-
-        named = str(beside.get("kind") or "").lower()  # Velero documents the kind configmap
-        kind = next((k for k in kinds if named in {"", k[1].lower()} and group in ("", k[0])), None)
-        if not match or not kind or beside.get("optional"):
+        if not match or not kind or siblings.get("optional"):
             return None
 
-        namespace = str(
-            match.groupdict().get("namespace") or beside.get("namespace") or _namespace(source)
-        )
-        is_free = (
-            reference.any_namespace
-            or _CLUSTER_SCOPED.fullmatch(kind[1])
-            or {"$", "{"} & {*namespace}
-        )
-        return cls(reference, source, field, kind, "" if is_free else namespace, match["name"])
+        written = match.groupdict().get("namespace") or siblings.get("namespace")
+        namespace = str(written or _namespace(source))
+        has_variable = "$" in namespace or "{" in namespace
+        if reference.any_namespace or _CLUSTER_SCOPED.fullmatch(kind[1]) or has_variable:
+            namespace = ""  # the target may be in any
+        return cls(reference, source, field, kind, namespace, match["name"])
 
     @property
     def is_built_in(self) -> bool:
@@ -169,24 +156,28 @@ class Resolver:
 
         for kind in kinds_in(f"{link.reference.to} {link.reference.confused_with}"):
             for other in self.named[kind, link.name]:
-                if (
-                    link.reaches(other) or _CLUSTER_SCOPED.fullmatch(other.kind)
-                ) and self._is_spare(other, link):
+                is_in_reach = link.reaches(other) or _CLUSTER_SCOPED.fullmatch(other.kind)
+                if is_in_reach and self._is_spare(other, link):
                     return "other-kind", f"only the {other.kind} {other.name}"
 
         for other in self._similar_to(link):
             if link.reaches(other) and self._is_spare(other, link):
                 return "missing-target", f"only the similar name {other.name}"
 
-        if link.reference.together and (
-            link.kind[1] != "Service" or self.applied.shows_services(link.namespace)
-        ):
-            peers = (
-                m for m in self.of_kind[link.kind] if m is not link.source and "$" not in m.name
-            )
-            peer = next((m for m in peers if link.namespace in {"", m.namespace}), None)
-            if peer:
-                return "missing-target", f"only others, such as {peer.name}"
+        other_of_kind = self._other_of_kind(link) if link.reference.together else None
+        if other_of_kind:
+            return "missing-target", f"only others, such as {other_of_kind.name}"
+        return None
+
+    def _other_of_kind(self, link: Link) -> Manifest | None:
+        """Returns an object of the target's kind and namespace, which shows that such objects are in the manifests."""
+        if link.kind[1] == "Service" and not self.applied.shows_services(link.namespace):
+            return None
+
+        for other in self.of_kind[link.kind]:
+            is_in_namespace = link.namespace in {"", other.namespace}
+            if is_in_namespace and other is not link.source and "$" not in other.name:
+                return other
         return None
 
     def _similar_to(self, link: Link) -> list[Manifest]:
@@ -260,34 +251,58 @@ def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
             yield "missing-member", message, f"use one of these, or add {absent} to {name}"
 
 
-def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
-    """A ConfigMap or Secret without data is filled in later."""
-    name = f"{target.kind} {target.name}"
-    effect = link.reference.effect
-    path = link.reference.admitted_by
-    if target.kind in {"ConfigMap", "Secret"}:
-        keys = {
-            key
-            for section in ("data", "stringData", "binaryData")
-            for key in target.data.get(section) or ()
-        }
-        for key, _, _ in find(
-            Field(link.field.siblings, link.field.at), "{key,items[].key,valuesKey}"
-        ):
-            if keys and isinstance(key, str) and key not in keys and "$" not in key:
-                yield (
-                    "missing-key",
-                    f"{name} has no key {key}, so {effect}",
-                    "add the key, or correct the reference",
-                )
+def _target_kind(reference: Reference, siblings: Mapping[str, Any]) -> Kind | None:
+    """Returns the declared kind that the fields beside a name, such as ``kind`` and ``apiGroup``, agree with."""
+    group_of_version = str(siblings.get("apiVersion")).rpartition("/")[0]
+    group = siblings.get("group") or siblings.get("apiGroup") or group_of_version
 
+    kinds = kinds_in(reference.to)
+    if reference.to == "*":
+        kinds = ((str(group), str(siblings.get("kind"))),)
+
+    written = str(siblings.get("kind") or "").lower()  # Velero documents the kind configmap
+    for kind_group, name in kinds:
+        if written in {"", name.lower()} and group in ("", kind_group):
+            return kind_group, name
+    return None
+
+
+def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
+    """Yields why a target that exists cannot serve the reference."""
+    if target.kind in {"ConfigMap", "Secret"}:
+        yield from _missing_keys(link, target)
+    yield from _not_admitted(link, target)
+
+
+def _missing_keys(link: Link, target: Manifest) -> Iterator[Problem]:
+    keys: set[object] = set()
+    for section in ("data", "stringData", "binaryData"):
+        keys.update(target.data.get(section) or ())
+    if not keys:
+        return  # it is filled in later
+
+    reference = Field(link.field.siblings, link.field.at)
+    for key, _, _ in find(reference, "{key,items[].key,valuesKey}"):
+        if isinstance(key, str) and key not in keys and "$" not in key:
+            message = f"{target.kind} {target.name} has no key {key}, so {link.reference.effect}"
+            yield "missing-key", message, "add the key, or correct the reference"
+
+
+def _not_admitted(link: Link, target: Manifest) -> Iterator[Problem]:
+    """Reports a target in another namespace that does not list the namespace of the reference."""
+    path = link.reference.admitted_by
     home = _namespace(link.source)
-    if path and home and _namespace(target) not in {"", home} and not link.is_built_in:
-        patterns = [
-            str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)
-        ]
-        if not any(fnmatchcase(home, pattern) or {"/", "$"} & {*pattern} for pattern in patterns):
-            message = f"{name} is in {target.namespace} and does not admit the namespace {home}, so {effect}"
-            admit = f"add {home} to {path.removesuffix('[]')} of {name} and to the namespaces of its controller"
-            remedy = f"move this object to {target.namespace}, or {admit}"
-            yield "namespace-not-admitted", message, remedy
+    if not path or not home or _namespace(target) in {"", home} or link.is_built_in:
+        return
+
+    for match in find(Field(target.data, FieldPath(target.data)), path):
+        pattern = str(match.value)
+        if fnmatchcase(home, pattern) or "/" in pattern or "$" in pattern:
+            return
+
+    name = f"{target.kind} {target.name}"
+    message = f"{name} is in {target.namespace} and does not admit the namespace {home}, so {link.reference.effect}"
+    admit = (
+        f"add {home} to {path.removesuffix('[]')} of {name} and to the namespaces of its controller"
+    )
+    yield "namespace-not-admitted", message, f"move this object to {target.namespace}, or {admit}"

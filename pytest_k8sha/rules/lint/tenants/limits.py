@@ -79,15 +79,26 @@ _LEVELS = ("privileged", "baseline", "restricted")
 
 def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a ResourceQuota, which may be part of a custom resource."""
-    names = [name for name in spec.get("hard") or {} if "/" not in name and "$" not in name]
-    standard = [name for name in names if name in _STANDARD or name.startswith(_HUGE_PAGES)]
-    for name in (name for name in names if name not in standard):
-        remedy = "write a standard name such as requests.cpu, or count/RESOURCE.GROUP such as count/deployments.apps"
+    standard = []
+    for name in spec.get("hard") or {}:
+        if "/" in name or "$" in name:
+            continue  # a qualified name, or a variable
+        if name in _STANDARD or name.startswith(_HUGE_PAGES):
+            standard.append(name)
+            continue
+
         message = f"a quota cannot limit {name}"
+        remedy = "write a standard name such as requests.cpu, or count/RESOURCE.GROUP such as count/deployments.apps"
         yield NOT_ENFORCED.failed(f"unknown-resource:{name}", at / "hard" / name, message, remedy)
 
-    for scope in dict.fromkeys(scope.name for scope in scopes_of(spec) if scope.name in _IN_SCOPE):
-        outside = [name for name in standard if name not in _IN_SCOPE[scope]]
+    yield from _outside_scopes(spec, standard, at)
+
+
+def _outside_scopes(spec: Object, resources: list[str], at: FieldPath) -> Iterator[Finding]:
+    """Reports each scope of a quota that does not apply to all of its resources."""
+    scopes = [scope.name for scope in scopes_of(spec) if scope.name in _IN_SCOPE]
+    for scope in dict.fromkeys(scopes):
+        outside = [name for name in resources if name not in _IN_SCOPE[scope]]
         if outside:
             field = "scopes" if scope in (spec.get("scopes") or ()) else "scopeSelector"
             cause = f"the scope {scope} does not apply to {', '.join(outside)}"
@@ -274,21 +285,28 @@ def _share_namespace(workload: Manifest, other: Manifest) -> bool:
 
 
 def _rejection(obj: Object, pod: Object) -> str:
+    """Returns why a ResourceQuota, a LimitRange or a Namespace rejects a pod; empty if it does not."""
     if obj["kind"] == "ResourceQuota":
         return pod_quotas.rejection([{**obj, "status": obj.get("spec")}], pod)
-    if obj["kind"] == "LimitRange":
-        unmet = "; ".join(resource_bounds.violations(obj, pod["spec"]))
-        return unmet and f"under LimitRange {obj['metadata']['name']}, {unmet}"
+    if obj["kind"] == "Namespace":
+        return _pod_security_rejection(obj, pod)
 
-    level, version = (
-        labels_of(obj).get(f"{_POD_SECURITY}{key}", "") for key in ("enforce", "enforce-version")
-    )
+    unmet = "; ".join(resource_bounds.violations(obj, pod["spec"]))
+    if not unmet:
+        return ""
+    return f"under LimitRange {obj['metadata']['name']}, {unmet}"
+
+
+def _pod_security_rejection(namespace: Object, pod: Object) -> str:
+    labels = labels_of(namespace)
+    level = labels.get(f"{_POD_SECURITY}enforce", "")
+    version = labels.get(f"{_POD_SECURITY}enforce-version", "")
+
     # Without a version, the label follows the server's, so the pod must violate an old and the newest standard.
     minors = [int(version[3:])] if re.fullmatch(r"v1\.\d{1,3}", version) else [25, 999]
-    lists = [
-        violations(pod, level if level in _LEVELS else "privileged", minor) for minor in minors
-    ]
-    if not all(lists):
+    enforced = level if level in _LEVELS else "privileged"
+    by_version = [violations(pod, enforced, minor) for minor in minors]
+    if not all(by_version):
         return ""
 
-    return f"under the namespace's Pod Security level {level}, {'; '.join(lists[-1])}"
+    return f"under the namespace's Pod Security level {level}, {'; '.join(by_version[-1])}"

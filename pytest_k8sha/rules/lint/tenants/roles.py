@@ -189,10 +189,11 @@ def _gained_writes(own_rules: list[Object], other_role: Object) -> list[Pair]:
     kinds=[("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole")],
 )
 def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
-    """Another API group may have a resource of the same name, so only rules for built-in groups are judged. Rules for
-    the removed group ``extensions`` are kept on purpose."""
+    """Reports a resource that is misspelt, or is not in the API groups of its rule, so that it grants nothing."""
     rules = role.get("rules") or []
     for index, rule in enumerate(rules):
+        # Another API group may have a resource of the same name, so only rules for built-in groups are judged.
+        # Rules for the removed group `extensions` are kept on purpose.
         groups = set(rule.get("apiGroups") or ())
         if not groups or not groups <= GROUPS - {"extensions"}:
             continue
@@ -200,16 +201,26 @@ def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
         for number, resource in enumerate(rule.get("resources") or []):
             name = resource.partition("/")[0]
             plural = _SINGULAR.get(name.lower(), name.lower())
-            if plural not in _GROUP_OF or (name == plural and _GROUP_OF[name] in groups):
+            if plural not in _GROUP_OF:
                 continue
 
-            intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
-            if all(
-                any(access.Rule.of(other).matches(pair) for other in rules) for pair in intended
-            ):
+            group = _GROUP_OF[plural]
+            is_correct = name == plural and group in groups
+            if is_correct or _grants_all(rules, rule["verbs"], group, plural):
                 continue
 
             at = FieldPath(role, ("rules", index, "resources", number))
             message = f"none of the rule's API groups has the resource {name}"
-            remedy = f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"'
+            remedy = (
+                f'if the permission is needed, name {plural} in a rule for the API group "{group}"'
+            )
             yield EMPTY_RULE.failed(f"no-such-resource:{name}", at, message, remedy)
+
+
+def _grants_all(rules: list[Object], verbs: list[str], group: str, resource: str) -> bool:
+    """Whether the rules of a role together allow all the verbs on a resource."""
+    for verb in verbs:
+        pair = Pair(verb, group, resource)
+        if not any(access.Rule.of(rule).matches(pair) for rule in rules):
+            return False
+    return True

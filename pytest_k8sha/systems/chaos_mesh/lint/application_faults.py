@@ -354,13 +354,13 @@ def jvm(subject: Subject) -> None:
         action
     )
     if alternatives is not None:
-        present = [name for name in alternatives if spec.get(name) is not None]
-        if not present:
+        given = [name for name in alternatives if spec.get(name) is not None]
+        if not given:
             report.add(JVM_NEEDS, action_node, f"action {action} needs {' or '.join(alternatives)}")
-        elif len(present) == 2:
+        elif len(given) == 2:
             report.add(
                 JVM_EITHER,
-                spec.get(present[1]),
+                spec.get(given[1]),
                 f"action {action} takes {' or '.join(alternatives)}",
                 key=True,
             )

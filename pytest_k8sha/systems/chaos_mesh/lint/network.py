@@ -144,7 +144,7 @@ def _action(subject: Subject) -> None:
     spec = subject.spec
     action = subject.action
     node = spec.get("action")
-    present = [name for name in BLOCKS if spec.get(name) is not None]
+    set_blocks = [name for name in BLOCKS if spec.get(name) is not None]
     if action == "rate" and node is not None:
         report.explain(node)
         report.add(RATE, node, "there is no action rate", edits=replaced(node, "netem"))
@@ -152,14 +152,14 @@ def _action(subject: Subject) -> None:
 
     allowed = {"netem": NETEM, "partition": ()}.get(action, (action,))
     if action == "netem":
-        if not set(present) & set(NETEM):
+        if not set(set_blocks) & set(NETEM):
             report.add(NO_BLOCK, node, f"action netem needs one of the blocks {', '.join(NETEM)}")
-    elif action in BLOCKS and action not in present:
+    elif action in BLOCKS and action not in set_blocks:
         report.add(NO_BLOCK, node, f"action {action} needs the block {action!r}")
     elif action not in {*BLOCKS, "partition"}:
         return
 
-    for name in present:
+    for name in set_blocks:
         if name not in allowed:
             message = f"it does not belong to action {action}, and may be applied or ignored"
             report.add(STRAY, spec.get(name), message, key=True)

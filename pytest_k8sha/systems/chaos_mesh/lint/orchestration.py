@@ -289,50 +289,66 @@ def _references(template: Node) -> list[Node]:
 
 
 def _template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
+    """Lints one template of a Workflow. Returns the kind and spec in it, if it has one."""
     report = subject.report
     kind = template.text("templateType")
-    type_node = template.get("templateType")
-    children = template.get("children")
     deadline = template.get("deadline")
     length = timing.parsed(report, deadline)
     if length is not None and length <= 0:
         report.add(timing.NOT_POSITIVE, deadline, "a deadline of zero or less expires immediately")
 
-    block = _block(subject, template, kind, type_node, OWN_BLOCK)
-    if kind in {"Serial", "Parallel"} and (children is None or not children.value):
+    block = _block(subject, template, kind, template.get("templateType"), OWN_BLOCK)
+    _check_control_flow(report, template)
+    if kind not in BLOCKS and kind not in {"Schedule", "StatusCheck"}:
+        return []
+
+    _check_end_of_fault(subject, template, block)
+    if block is None:
+        return []
+    return [(str(kind), block)]
+
+
+def _check_control_flow(report: Report, template: Node) -> None:
+    """Reports children, branches and deadlines that do not suit the type of a template."""
+    kind = template.text("templateType")
+    type_node = template.get("templateType")
+
+    children = template.get("children")
+    has_children = children is not None and bool(children.value)
+    needs_children = kind in {"Serial", "Parallel"}
+    if needs_children and not has_children:
         report.add(NO_CHILDREN, children or type_node, f"{kind} has no children")
-    elif (
-        kind not in {"Serial", "Parallel"}
-        and kind in OWN_BLOCK
-        and children is not None
-        and children.value
-    ):
+    elif has_children and not needs_children and kind in OWN_BLOCK:
         report.add(NO_CHILDREN, children, f"{kind} has no children", key=True)
 
     branches = template.get("conditionalBranches")
     if kind in {*BLOCKS, *STEPS} - {"Task"} and branches is not None and branches.value:
         report.add(STRAY, branches, f"it does not belong to {kind}", key=True)
+
+    deadline = template.get("deadline")
     if kind == "Suspend" and (deadline is None or deadline.value == ""):
         report.add(SUSPEND, type_node, "it has no deadline")
-    if kind not in BLOCKS and kind not in {"Schedule", "StatusCheck"}:
-        return []
 
-    once = kind == "PodChaos" and block is not None and block.text("action") in ONE_SHOT
-    duration = block.entries.get("duration") if block is not None and kind in BLOCKS else None
-    if duration is not None and block is not None:
+
+def _check_end_of_fault(subject: Subject, template: Node, block: Node | None) -> None:
+    """In a Workflow, the ``deadline`` of its template ends a fault. A ``duration`` is not allowed."""
+    report = subject.report
+    kind = template.text("templateType")
+    deadline = template.get("deadline")
+
+    if block is not None and kind in BLOCKS and "duration" in block.entries:
+        duration = block.entries["duration"]
         edits = () if subject.shared else _to_deadline(subject, template, block, duration)
         remedy = "" if deadline is None else "remove duration; the template has a deadline"
         report.add(
             EMBEDDED, duration, "the webhook rejects it", key=True, remedy=remedy, edits=edits
         )
-    elif deadline is None and not once and kind != "StatusCheck":
-        report.add(
-            DEADLINE,
-            template.get("name") or template,
-            f"a {kind} without deadline lasts until it is deleted",
-        )
+        return
 
-    return [(str(kind), block)] if block is not None else []
+    is_one_shot = kind == "PodChaos" and block is not None and block.text("action") in ONE_SHOT
+    if deadline is None and not is_one_shot and kind != "StatusCheck":
+        message = f"a {kind} without deadline lasts until it is deleted"
+        report.add(DEADLINE, template.get("name") or template, message)
 
 
 def _to_deadline(subject: Subject, template: Node, block: Node, duration: Node) -> tuple[Edit, ...]:

@@ -170,6 +170,7 @@ def check(subject: Subject) -> None:
 
 
 def _mode(report: Report, holder: Node) -> None:
+    """Checks that ``value`` suits ``mode``."""
     mode = holder.text("mode")
     value = holder.get("value")
     if mode in {"one", "all"}:
@@ -180,24 +181,23 @@ def _mode(report: Report, holder: Node) -> None:
     if mode not in {"fixed", "fixed-percent", "random-max-percent"}:
         return
 
-    node = value or holder.get("mode")
-    amount = value.value if value is not None else None
-    if amount is None:
-        report.add(VALUE, node, f"mode {mode} needs a value")
-    elif isinstance(amount, str):
-        number = int(amount) if re.fullmatch(r"[+-]?[0-9]{1,18}", amount, re.ASCII) else None
-        high = None if mode == "fixed" else 100
-        if number is None:
-            report.add(VALUE, node, f"{amount[:40]!r} is not an integer")
-        elif number < 1 or (high is not None and number > high):
-            report.add(
-                VALUE,
-                node,
-                f"{amount!r} is not {'at least 1' if high is None else 'from 1 to 100'}",
-            )
+    if value is None or value.value is None:
+        report.add(VALUE, value or holder.get("mode"), f"mode {mode} needs a value")
+    elif isinstance(value.value, str):
+        _check_amount(report, value, is_percentage=mode != "fixed")
 
     if mode == "random-max-percent":
         report.add(NO_TARGET, holder.get("mode"), "the random percentage can be zero")
+
+
+def _check_amount(report: Report, node: Node, *, is_percentage: bool) -> None:
+    text = node.value
+    if not re.fullmatch(r"[+-]?[0-9]{1,18}", text, re.ASCII):
+        report.add(VALUE, node, f"{text[:40]!r} is not an integer")
+    elif is_percentage and not 1 <= int(text) <= 100:
+        report.add(VALUE, node, f"{text!r} is not from 1 to 100")
+    elif int(text) < 1:
+        report.add(VALUE, node, f"{text!r} is not at least 1")
 
 
 def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> None:
@@ -345,7 +345,7 @@ def _labels(report: Report, selector: Node) -> None:
     """Checks the combined conditions on each label: the values that they allow, forbid and require."""
     allowed: dict[str, set[str]] = {}
     forbidden: dict[str, set[str]] = {}
-    present: dict[str, Node] = {}
+    must_exist: dict[str, Node] = {}
     absent: dict[str, Node] = {}
     for key, node in selector.entries_at("labelSelectors").items():
         if not units.is_label_key(key):
@@ -354,7 +354,7 @@ def _labels(report: Report, selector: Node) -> None:
             if not units.is_label_value(node.value):
                 report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
             allowed[key] = {node.value}
-            present[key] = node
+            must_exist[key] = node
 
     for node in selector.members_at("expressionSelectors"):
         label = node.text("key")
@@ -373,19 +373,19 @@ def _labels(report: Report, selector: Node) -> None:
         if operator == "NotIn":
             forbidden.setdefault(label, set()).update(listed)
         if operator in {"In", "Exists"}:
-            present.setdefault(label, node)
+            must_exist.setdefault(label, node)
         if operator == "DoesNotExist":
             absent[label] = node
 
     for key, node in absent.items():
-        if key in present:
+        if key in must_exist:
             report.add(CONTRADICTION, node, f"the label {key!r} must both exist and not exist")
 
     for key, choices in allowed.items():
         if not choices - forbidden.get(key, set()):
             report.add(
                 CONTRADICTION,
-                present.get(key),
+                must_exist.get(key),
                 f"no value of the label {key!r} meets every condition",
             )
 
