@@ -16,7 +16,9 @@ from pytest_k8sha.rules.lint.linter import lint
 from tests.integration.rules.helpers import edits
 from tests.unit.rules.lint.test_repeatable import set_ups
 
-VALID = list(yaml.safe_load_all(Path(edits.__file__).with_name("valid_objects.yaml").read_text()))
+VALID = list(
+    yaml.safe_load_all((Path(edits.__file__).parents[1] / "valid_objects.yaml").read_text())
+)
 POD = ("spec", "template", "spec")
 WEB = (*POD, "containers", 0)
 

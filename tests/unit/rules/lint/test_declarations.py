@@ -112,7 +112,7 @@ def test_every_rule_and_function_in_the_source_is_collected():
     source = "".join(path.read_text() for path in (ROOT / "pytest_k8sha").rglob("*.py"))
     assert sorted(re.findall(r'= Rule\(\s*"(LNT-\d+)"', source)) == list(reference.descriptions())
     functions = {declaration.function for declaration in reference.declarations()}
-    assert len(re.findall(r"(?m)^@lint_rule\(", source)) == len(functions)
+    assert len(re.findall(r"(?m)^@(?:lint|set)_rule\(", source)) == len(functions)
 
 
 def test_functions_report_only_the_rules_that_they_declare():
