@@ -22,8 +22,10 @@ REPLACEMENTS = {
     "finding_line": "Finding.location.source.line",
     "finding_message": "Finding.seen",
     "finding_node": "Finding.location.source.node",
+    "finding_observation": "Finding.seen",
     "finding_ok": "Finding.is_passed or Finding.is_failed",
     "finding_open": "Finding.is_inconclusive",
+    "finding_text": "Finding.seen",
     "gateway_on": "Gateway.all_of",
     "location_at_line": "Location.source.at_line",
     "location_container": "Location.source.container",
@@ -175,6 +177,8 @@ timeline_demands = property(lambda timeline: timeline.objective)
 session_told = property(lambda session: session.reported_clusters)
 finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))
 finding_open = property(lambda finding: finding.verdict == "inconclusive")
+finding_text = property(attrgetter("seen"))
+finding_observation = property(attrgetter("seen"))
 finding_field = property(lambda finding: finding.location.field)
 
 

@@ -15,7 +15,10 @@ MEMBERS = {
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
     "disaster_recovery.failover.scenarios.trial": {"Trial.felt": "affected_users"},
     "core.finding": {
-        **{f"Finding.{name}": f":finding_{name}" for name in ("field", "ok", "open")},
+        **{
+            f"Finding.{name}": f":finding_{name}"
+            for name in ("field", "observation", "ok", "open", "text")
+        },
         **{
             f"Finding.{name}": f":finding_{name}"
             for name in ("message", "effective_severity", "file", "line", "node")

@@ -967,6 +967,10 @@ NAMES = {
     "rules.tenancy.rbac_equivalence": {"alike": "group_by_bindings", "spell": "format_namespaces"},
     "rules.tenancy.template": {"COUNTED": "QUOTA_STATUS_TIMEOUT", "taken": "already_exists"},
     "rules.tenancy.usage": {"is_strange": "counts_unknown_kind"},
+    "whatif.change.effects": {
+        name: f"_compat.results:{name}" for name in ("Effect", "skipped", "unknown")
+    },
+    "whatif.outcomes": {"Effect": "WorkloadEffect", "Outcome": "ScenarioOutcome"},
     "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
     "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
     "rules.workloads.spread": {"wishes": "spread_constraints"},
@@ -1015,6 +1019,7 @@ NAMES = {
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",
     },
     "rules.workloads.operators": {
+        "AutoscalerProblem": "_compat.results:AutoscalerProblem",
         "CLOUDNATIVE_PG": "systems.cloudnativepg.workload_operators:CLOUDNATIVE_PG",
         "FIELDS": "_compat.system_constants:FIELDS",
         "FLAGGER_CANARY": "systems.flagger.workload_operators:FLAGGER_CANARY",
@@ -1025,6 +1030,7 @@ NAMES = {
     },
     "rules.workloads.references": {"IDLE": "rules.workloads.autoscalers:IDLE"},
     "rules.workloads.scale_to_zero": {
+        "AutoscalerProblem": "_compat.results:AutoscalerProblem",
         "knative_minimum": "systems.knative.workload_scalers:knative_minimum",
         "scaled_object": "systems.keda.autoscaler_generators:scaled_object",
         "scaled_object_name": "systems.keda.autoscaler_generators:scaled_object_name",

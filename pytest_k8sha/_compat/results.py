@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.finding import Finding, Location
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.finding import Finding, Location, ref_of
+from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -51,6 +51,66 @@ class RuleResult(Finding, metaclass=_AnyFinding):
         return isinstance(other, Finding) and _compared(self) == _compared(other)
 
     __hash__ = Finding.__hash__
+
+
+class Effect(Finding, metaclass=_AnyFinding):
+    """The effect of a change on one object."""
+
+    subject = ""
+    verdict = Verdict.PASSED
+
+    def __init__(
+        self,
+        subject: str,
+        text: str,
+        verdict: Verdict = Verdict.PASSED,
+        code: str = "",
+        namespace: str = "",
+        remedy: str = "",
+        related: tuple[ObjectRef, ...] = (),
+        field: str = "",
+    ) -> None:
+        super().__init__(
+            str(subject),
+            verdict,
+            text,
+            remedy=remedy,
+            code=code,
+            namespace=namespace,
+            object=ref_of(subject),
+            related=related,
+            location=Location(field),
+        )
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Finding) and _compared(self) == _compared(other)
+
+    __hash__ = Finding.__hash__
+
+    def as_finding(self) -> Finding:
+        return Finding(**{field.name: getattr(self, field.name) for field in fields(Finding)})
+
+
+def unknown(subject: object, text: str) -> Finding:
+    return Finding.inconclusive(subject, text)
+
+
+def skipped(subject: object, text: str) -> Finding:
+    return Finding.skipped(subject, text)
+
+
+class AutoscalerProblem(Finding, metaclass=_AnyFinding):
+    """One reason why an autoscaler fails its check."""
+
+    def __init__(self, code: str, observation: str, remedy: str, field: str) -> None:
+        location = Location(field)
+        super().__init__(
+            "", Verdict.FAILED, observation, remedy=remedy, code=code, location=location
+        )
+
+    def __iter__(self) -> Iterator[str]:
+        """It was a named tuple."""
+        return iter((self.code, self.seen, self.remedy, self.location.field))
 
 
 def _compared(finding: Finding) -> list[object]:

@@ -13,7 +13,6 @@ from pytest_k8sha import reports
 from pytest_k8sha.core import processes, temporary
 from pytest_k8sha.core.combined_fix import by_workload, combine
 from pytest_k8sha.core.errors import LOG, K8shaError
-from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.reports import findings, fix_text
@@ -27,10 +26,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.reports.model import ReportModel
-    from pytest_k8sha.whatif.change.effects import Effect
 
 ROUNDS = 4
 """The most copies for one cluster. Only a patch that fails leads to another one."""
@@ -199,9 +198,9 @@ def _result(
     )
 
 
-def _text(effect: Effect, problem: Problem) -> str:
+def _text(effect: Finding, problem: Problem) -> str:
     """Names no object of another namespace, since a report for one team shows the text."""
-    ref = ref_of(effect.subject)
+    ref = effect.object
     fix = problem.fix
     namespaces = {
         "",
@@ -211,7 +210,7 @@ def _text(effect: Effect, problem: Problem) -> str:
     subject = (
         effect.subject if ref and ref.namespace in namespaces else "a workload of another namespace"
     )
-    return f"{subject}: {effect.text}"
+    return f"{subject}: {effect.seen}"
 
 
 def _recheck(

@@ -1,1 +1,13 @@
-"""Rehearses failures and changes on a copy of a cluster."""
+"""Rehearses failures, changes and upgrades on a copy of a cluster, with the real scheduler and eviction API.
+
+A *scenario* loses or drains some nodes. `sweep` runs the scenarios one after the other on one copy:
+
+1. `replicas` reads the pods of the source cluster, and `bare_copy` starts the copy.
+2. `losses` or `drains` removes pods. The copy runs no workload controllers, so `rescheduling` creates the
+   replacements, and the scheduler of the copy places them.
+3. If pods stay Pending, `capacity` finds out whether more nodes would help.
+4. `placement` resets the copy. What remains is a `ScenarioOutcome`, which only counts replicas and names causes.
+5. `verdicts` judges the outcomes, and `findings` records the worst one for each object.
+
+`change` applies manifests and patches to a copy, and `upgrade` finds what a newer version of Kubernetes would break.
+"""

@@ -33,6 +33,7 @@ from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState, Faults
     from pytest_k8sha.core.safety.journal import Journal
@@ -65,7 +66,7 @@ _NO_EVENTS = "runtime-config=/v1/events=false,events.k8s.io/v1=false"
 
 @dataclass
 class UsedCopy:
-    """A running twin that is no longer needed otherwise, and the objects that it has."""
+    """A running copy that is no longer needed otherwise, and the objects that it has."""
 
     state: ClusterState
     snapshot: ClusterSnapshot
@@ -75,22 +76,22 @@ class UsedCopy:
 def start(
     source: Source, journal: Journal, used: UsedCopy | None = None
 ) -> Iterator[tuple[Placement, Faults]]:
-    """Takes over the control plane of ``used``, or else creates one. The controller manager, which only drains need, is
-    left stopped. Raises `Inconclusive` if the snapshot lacks a resource that decides where pods go."""
+    """Starts a copy of the source, on the control plane of ``used`` or else on a new one.
+
+    The controller manager, which only drains need, is left stopped. Raises `Inconclusive` if the snapshot lacks a
+    resource that decides where pods go.
+    """
     snapshot = source.snapshot
-    unread = [resource for resource in _REQUIRED if resource in snapshot.unread]
-    if unread:
-        reason = snapshot.unread[unread[0]]
-        raise Inconclusive(
-            f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason)
-        )
+    _require_resources(snapshot)
 
     options = TwinOptions().local(snapshot, rehearsal=True)
     options = options.model_copy(update={"apiserver_args": (*options.apiserver_args, _NO_EVENTS)})
     create = partial(control_plane.start, version=snapshot.version, options=options, etcd_only=True)
-    with nullcontext(used.state) if used else control_plane.temporary(journal, create) as state:
+    running = nullcontext(used.state) if used else control_plane.temporary(journal, create)
+    with running as state:
         etcd = control_plane.etcd(state)
-        faults = (TwinProvider() if used else LocalProvider()).faults(state)
+        provider = TwinProvider() if used else LocalProvider()
+        faults = provider.faults(state)
         client = nodes.connect(Path(state.kubeconfig), Path(state.place) / "config")
         placement = Placement(source, client, Store(etcd, batch=1))
         store = Store(etcd)
@@ -98,10 +99,15 @@ def start(
             for component in (CONTROLLER_MANAGER, SCHEDULER, KWOK):
                 faults.kill(component)
 
-            order = partial(
-                Control(Path(state.place)).order, component=CONTROLLER_MANAGER, member=0
+            Control(Path(state.place)).order(
+                "flag",
+                component=CONTROLLER_MANAGER,
+                member=0,
+                name="controllers",
+                value="disruption,serviceaccount",
             )
-            order("flag", name="controllers", value="disruption,serviceaccount")
+
+            # A running API server stays only if what it has cached for admission is still right.
             objects = _for_admission(snapshot)
             if used and not used.snapshot[_MUTATING] and objects == _for_admission(used.snapshot):
                 objects = {}
@@ -109,30 +115,16 @@ def start(
                 faults.kill(APISERVER)
                 used.snapshot = replace(snapshot, objects={**snapshot.objects, _MUTATING: []})
 
-            objects |= {
-                name: [] if name in _ABSENT else snapshot[name] for name in (*_ABSENT, *_SCHEDULING)
-            }
-            objects["nodes"] = list(map(stripped_objects.node, snapshot["nodes"]))
-            if not any(
-                group_of(policy["spec"].get("paramKind") or {}) == "apps"
-                for policy in snapshot[POLICIES]
-            ):
-                objects |= {
-                    name: list(map(stripped_objects.workload, snapshot[name]))
-                    for name in _WORKLOADS
-                }
-
+            objects |= _for_scheduling(snapshot)
             for resource, items in objects.items():
                 store.replace(resource, items)
 
-            store.replace(
-                "pods", chain(placement.original_pods(source.replicas), _finished_pods(source))
-            )
+            pods = chain(placement.original_pods(source.replicas), _finished_pods(source))
+            store.replace("pods", pods)
+
             control_plane.start_api_server(state, client)
-            for kind in client.discovery.preferred if used else ():
-                # A consistent read waits for the watch cache.
-                if kind.qualified in {*objects, "pods"}:
-                    client.get(kind.path(), limit=1)
+            if used:
+                _await_watch_caches(client, {*objects, "pods"})
 
             faults.start(SCHEDULER)
             placement.open()
@@ -140,32 +132,60 @@ def start(
                 yield placement, faults
 
 
+def _require_resources(snapshot: ClusterSnapshot) -> None:
+    unread = [resource for resource in _REQUIRED if resource in snapshot.unread]
+    if unread:
+        reason = snapshot.unread[unread[0]]
+        problem = f"{', '.join(unread)} could not be read ({reason})"
+        raise Inconclusive(problem, remedy=remedy_for(reason))
+
+
+def _for_scheduling(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
+    """Returns what the scheduler and the disruption controller read, except for the pods."""
+    objects: dict[str, list[Object]] = {resource: [] for resource in _ABSENT}
+    objects |= {resource: snapshot[resource] for resource in _SCHEDULING}
+    objects["nodes"] = [stripped_objects.node(node) for node in snapshot["nodes"]]
+
+    # An admission policy that has a workload as its parameter may read any field of it.
+    parameter_kinds = [policy["spec"].get("paramKind") or {} for policy in snapshot[POLICIES]]
+    if not any(group_of(kind) == "apps" for kind in parameter_kinds):
+        for resource in _WORKLOADS:
+            objects[resource] = [stripped_objects.workload(obj) for obj in snapshot[resource]]
+    return objects
+
+
+def _await_watch_caches(client: Client, resources: set[str]) -> None:
+    """Waits until the API server has seen what was written to etcd. A consistent read waits for the watch cache."""
+    for kind in client.discovery.preferred:
+        if kind.qualified in resources:
+            client.get(kind.path(), limit=1)
+
+
 def _finished_pods(source: Source) -> Iterator[Object]:
-    """A budget without an integer ``minAvailable`` needs the scale of their owners too. The scheduler ignores them."""
+    """Yields the terminated pods that matter to a budget. The scheduler ignores them.
+
+    A budget without an integer ``minAvailable`` needs the scale of the owners of all its pods.
+    """
     for number, pod in enumerate(filter(is_terminated, source.snapshot["pods"])):
-        if any(
-            not isinstance(b["spec"].get("minAvailable"), int)
-            for b in source.inventory.budgets_of_pod(pod)
-        ):
-            yield stripped_objects.pod(pod, f"k8sha-finished-{number}") | {
-                "status": {"phase": pod["status"]["phase"]}
-            }
+        minimums = [b["spec"].get("minAvailable") for b in source.inventory.budgets_of_pod(pod)]
+        if not all(isinstance(minimum, int) for minimum in minimums):
+            stripped = stripped_objects.pod(pod, f"k8sha-finished-{number}")
+            yield stripped | {"status": {"phase": pod["status"]["phase"]}}
 
 
 def _for_admission(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
-    """Includes the custom resources that own pods, which budgets count, and the parameters of policies."""
+    """Returns what admission reads, with the parameters of policies and the custom resources that own pods."""
     snapshot = definitions.with_schemas(snapshot, ())
-    references = [
-        owner_of(obj) for resource in ("pods", "replicasets.apps") for obj in snapshot[resource]
-    ]
+    references = [owner_of(obj) for obj in (*snapshot["pods"], *snapshot["replicasets.apps"])]
     references += [policy["spec"].get("paramKind") or {} for policy in snapshot[POLICIES]]
     kinds = {(group_of(reference), reference.get("kind")) for reference in references}
-    crds = [
-        crd
-        for crd in snapshot[DEFINITIONS]
-        if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds
-    ]
-    return {
-        DEFINITIONS: crds,
-        **{resource: snapshot[resource] for resource in (*_ADMISSION, *map(name_of, crds))},
-    }
+
+    crds = []
+    for crd in snapshot[DEFINITIONS]:
+        if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds:
+            crds.append(crd)
+
+    objects = {DEFINITIONS: crds}
+    for resource in (*_ADMISSION, *map(name_of, crds)):
+        objects[resource] = snapshot[resource]
+    return objects

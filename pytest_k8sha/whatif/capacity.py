@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,7 @@ from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.new_nodes import NewNodes
 from pytest_k8sha.whatif import unschedulable
-from pytest_k8sha.whatif.outcomes import CAPACITY, Outcome, Shortage
+from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
 from pytest_k8sha.whatif.replicas import Replica, accepts
 
 if TYPE_CHECKING:
@@ -26,6 +26,8 @@ Amounts = Counter[str]
 
 _MAX_ROUNDS = 30
 _PREFIX = "k8sha-added-"
+_CONTESTED = {CAPACITY, "host-port"}
+"""The causes that a pod may have only because another pod was scheduled first."""
 
 
 def renamed(node: Object, name: str) -> Object:
@@ -45,101 +47,109 @@ def shape(node: Object) -> str:
 class Capacity:
     """Completes an outcome. It adds nodes to the copy, so it is the last step of a scenario."""
 
-    def __init__(self, state: Rescheduling, outcome: Outcome) -> None:
+    def __init__(self, state: Rescheduling, outcome: ScenarioOutcome) -> None:
         self._state = state
         self._source = state.source
         self._outcome = outcome
-        self._pending = {
-            r: cause
-            for r in state.pending
-            if r.workload and r.ready and (cause := state.missing[r])
-        }
+        self._pending: dict[Replica, Cause] = {}
+        """The Pending pods whose loss is reported. A cause may be corrected once nodes were added."""
+        for replica in state.pending:
+            if replica.workload and replica.ready and (cause := state.missing[replica]):
+                self._pending[replica] = cause
+
         self._requests = cache(_requests)
         self._added: dict[str, str] = {}
         """For each added node, the node of the source that it resembles."""
         self._unavailable = state.lost | state.cordoned
 
     def analyse(self) -> None:
+        """Sets the cause and the mitigation of each workload with a Pending pod, and the shortage of the outcome."""
         if not self._pending:
             return
 
-        effects = self._outcome.effects
+        # These three must come first, because adding nodes moves pods and corrects their causes.
         competitors = self._competitors()
-        lacked_room = {
-            replica for replica, cause in self._pending.items() if cause.code == CAPACITY
-        }
+        lacked_room = set(self._lacking_room())
         resizing = {replica: self._resizing(replica) for replica in self._pending}
-        # Pods that only lack room come first. They would spread over the nodes that are tried for the others.
-        constrained = {
-            r: None for r in self._pending if unschedulable.rule_in(self._state.pending[r])
-        }
-        placed = self._add_nodes(
-            [r for r in self._pending if r not in constrained]
-        ) | self._add_nodes([*constrained])
-        autoscaler = {}
-        for workload, replica in {replica.workload: replica for replica in self._pending}.items():
-            effect = effects[workload]
+
+        placed = self._place_on_new_nodes()
+
+        one_for_each_workload = {replica.workload: replica for replica in self._pending}
+        for workload, replica in one_for_each_workload.items():
+            mitigation = resizing[replica] or self._autoscaler(replica, helps=replica in placed)
+            effect = self._outcome.effects[workload]
             effect.cause = self._pending[replica]
-            autoscaler[workload] = resizing[replica] or self._autoscaler(
-                replica, helps=replica in placed
-            )
-            effect.mitigation = effect.mitigation or autoscaler[workload]
-            if replica in lacked_room and effect.cause.code != CAPACITY:
-                continue
+            effect.mitigation = effect.mitigation or mitigation
 
-            for name in competitors.get(workload, set()) & effects.keys():
-                if not effects[name].order_dependent and not effects[name].cause:
-                    effects[name].mitigation = autoscaler[workload]
-                effects[name].order_dependent = True
+            was_misjudged = replica in lacked_room and effect.cause.code != CAPACITY
+            if not was_misjudged:
+                self._mark_order_dependent(competitors.get(workload, set()), mitigation)
 
-        short = [replica for replica, cause in self._pending.items() if cause.code == CAPACITY]
+        short = self._lacking_room()
         if short:
-            resources = sorted(
-                {name for replica in short for name in self._pending[replica].resources}
-            )
-            used = (
-                {placed[r] for r in short} & self._added.keys()
-                if all(r in placed for r in short)
-                else set()
-            )
-            like = tuple(sorted(self._added[name] for name in used))
-            mitigations = [effects[replica.workload].mitigation for replica in short]
-            self._outcome.shortage = Shortage(
-                len(short), tuple(resources), len(used), min(mitigations), like
-            )
+            self._outcome.shortage = self._shortage(short, placed)
+
+    def _lacking_room(self) -> list[Replica]:
+        return [replica for replica, cause in self._pending.items() if cause.code == CAPACITY]
+
+    def _place_on_new_nodes(self) -> dict[Replica, str]:
+        """Returns the node of each Pending pod that the scheduler places once nodes are added."""
+        unconstrained = []
+        constrained = []
+        for replica in self._pending:
+            if unschedulable.rule_in(self._state.pending[replica]):
+                constrained.append(replica)
+            else:
+                unconstrained.append(replica)
+
+        # Pods that only lack room come first. They would spread over the nodes that are tried for the others.
+        placed = self._add_nodes(unconstrained)
+        return placed | self._add_nodes(constrained)
+
+    def _mark_order_dependent(self, workloads: set[str], mitigation: str) -> None:
+        effects = self._outcome.effects
+        for name in workloads & effects.keys():
+            effect = effects[name]
+            if not effect.order_dependent and not effect.cause:
+                effect.mitigation = mitigation
+            effect.order_dependent = True
+
+    def _shortage(self, short: list[Replica], placed: dict[Replica, str]) -> Shortage:
+        resources: set[str] = set()
+        for replica in short:
+            resources.update(self._pending[replica].resources)
+
+        # The number of nodes is an answer only if they took all the pods.
+        used: set[str] = set()
+        if all(replica in placed for replica in short):
+            used = {placed[replica] for replica in short} & self._added.keys()
+
+        # An empty text is the smallest, so there is a mitigation only if every workload has one.
+        mitigation = min(self._outcome.effects[replica.workload].mitigation for replica in short)
+        like = sorted(self._added[name] for name in used)
+        return Shortage(len(short), tuple(sorted(resources)), len(used), mitigation, tuple(like))
 
     def _competitors(self) -> dict[str, set[str]]:
         """For a workload with a Pending pod: itself and the workloads whose new pods took room that it could use."""
-        if not any(cause.code in {CAPACITY, "host-port"} for cause in self._pending.values()):
+        waiting = [replica for replica, cause in self._pending.items() if cause.code in _CONTESTED]
+        if not waiting:
             return {}
 
-        placement = self._state.placement
-        arrivals = defaultdict(list)
-        for replica in filter(self._state.is_running, placement.moved):
-            arrivals[placement.node_of(replica)].append(replica)
-
-        free = {
-            node: self._free(
-                node, (r for r in self._source.by_node[node] if r not in placement.moved)
-            )
-            for node in arrivals
-        }
+        arrivals, free = self._arrivals()
         competitors: dict[str, set[str]] = {}
+        # Pods with the same nodes, requests and priority have the same rivals, and share one set of them.
         groups: dict[object, tuple[set[str], set[str]]] = {}
-        for replica, cause in self._pending.items():
-            if cause.code not in {CAPACITY, "host-port"}:
-                continue
-
+        for replica in waiting:
             nodes = self._source.matching(*self._source.constraints(replica))
             requests = self._requests(replica)
             key = nodes, tuple(requests.items()), replica.priority
             if key not in groups:
-                rivals = [
-                    r
-                    for node in nodes & free.keys()
-                    if _fits(requests, free[node])
-                    for r in arrivals[node]
-                ]
+                rivals = []
+                for node in nodes & free.keys():
+                    if _fits(requests, free[node]):
+                        rivals += arrivals[node]
+
+                # A pod with a higher priority gets the room in any order.
                 equals = {rival.workload for rival in rivals if rival.priority <= replica.priority}
                 groups[key] = {rival.workload for rival in rivals}, equals
 
@@ -148,6 +158,20 @@ class Capacity:
                 equals.add(replica.workload)
                 competitors[replica.workload] = equals
         return competitors
+
+    def _arrivals(self) -> tuple[dict[str, list[Replica]], dict[str, Amounts]]:
+        """Returns the new pods of each node that got some, and the room that the node has without them."""
+        placement = self._state.placement
+        arrivals = defaultdict(list)
+        for replica in placement.moved:
+            if self._state.is_running(replica):
+                arrivals[placement.node_of(replica)].append(replica)
+
+        free = {}
+        for node in arrivals:
+            stayed = [r for r in self._source.by_node[node] if r not in placement.moved]
+            free[node] = self._free(node, stayed)
+        return arrivals, free
 
     def _add_nodes(self, waiting: list[Replica]) -> dict[Replica, str]:
         """Adds nodes while the scheduler uses them, and returns the node of each pod that it placed."""
@@ -196,71 +220,71 @@ class Capacity:
     def _templates(self) -> list[tuple[Object, Amounts]]:
         """One new node of each type, without the room for its DaemonSets. A lost zone or pool cannot grow."""
         excluded = set() if self._outcome.scenario.by_node_name else self._unavailable
-        nodes = {
-            shape(node): node
-            for node in self._source.inventory.nodes
-            if name_of(node) not in excluded
-        }
+        by_shape = {}
+        for node in self._source.inventory.nodes:
+            if name_of(node) not in excluded:
+                by_shape[shape(node)] = node
+
         templates = []
-        for node in nodes.values():
-            fixed = (r for r in self._source.by_node[name_of(node)] if r.belongs_to_node)
-            free = self._free(
-                name_of(node), (r for r in fixed if not (r.node_bound and r.node_bound.shrinking))
-            )
-            allocatable = {name: f"{max(0, amount)}m" for name, amount in free.items()}
-            templates.append(
-                (
-                    {
-                        **renamed(node, _PREFIX + name_of(node)),
-                        "status": {"allocatable": allocatable},
-                    },
-                    free,
-                )
-            )
+        for node in by_shape.values():
+            name = name_of(node)
+            free = self._free(name, filter(_takes_room_on_new_node, self._source.by_node[name]))
+            allocatable = {resource: f"{max(0, amount)}m" for resource, amount in free.items()}
+            template = renamed(node, _PREFIX + name) | {"status": {"allocatable": allocatable}}
+            templates.append((template, free))
         return templates
 
     def _plan(
         self, replicas: list[Replica], templates: list[tuple[Object, Amounts]], turn: int
     ) -> tuple[list[Object], list[Replica]]:
-        """First fit, largest pod first. Returns the new nodes, and the replicas for which a type of node exists."""
+        """Packs pods onto new nodes: first fit, largest pod first.
+
+        Returns the nodes, and the replicas for which a type of node exists.
+        """
+
+        def largest_first(replica: Replica) -> tuple[int, int]:
+            requests = self._requests(replica)
+            return -requests["cpu"], -requests["memory"]
+
         nodes: list[tuple[Object, Amounts]] = []
         planned = []
-        for replica in sorted(
-            replicas, key=lambda r: (-self._requests(r)["cpu"], -self._requests(r)["memory"])
-        ):
-            requests = self._requests(replica)
-            constraints = self._source.constraints(replica)
-            room = next(
-                (
-                    free
-                    for node, free in nodes
-                    if _fits(requests, free) and accepts(node, *constraints)
-                ),
-                None,
-            )
-            if room is None:
-                suitable = [
-                    (n, free)
-                    for n, free in templates
-                    if _fits(requests, free) and accepts(n, *constraints)
-                ]
+        for replica in sorted(replicas, key=largest_first):
+            choice = next(self._suitable(replica, nodes), None)
+            if choice is None:
+                suitable = list(self._suitable(replica, templates))
                 if not suitable:
                     continue
+                choice = self._new_node(suitable, turn + len(nodes))
+                nodes.append(choice)
 
-                largest = {
-                    labels_of(n).get(ZONE): (n, free)
-                    for n, free in sorted(suitable, key=lambda t: t[1]["cpu"])
-                }
-                template, free = list(largest.values())[(turn + len(nodes)) % len(largest)]
-                room = free.copy()
-                name = f"{_PREFIX}{len(self._added)}"
-                self._added[name] = name_of(template).removeprefix(_PREFIX)
-                nodes.append((renamed(template, name), room))
-
-            room.subtract(requests)
+            _, free = choice
+            free.subtract(self._requests(replica))
             planned.append(replica)
 
         return [node for node, _ in nodes], planned
+
+    def _suitable(
+        self, replica: Replica, nodes: list[tuple[Object, Amounts]]
+    ) -> Iterator[tuple[Object, Amounts]]:
+        """Yields those of the nodes, with their free resources, that accept a pod and have room for it."""
+        requests = self._requests(replica)
+        constraints = self._source.constraints(replica)
+        for node, free in nodes:
+            if _fits(requests, free) and accepts(node, *constraints):
+                yield node, free
+
+    def _new_node(
+        self, templates: list[tuple[Object, Amounts]], turn: int
+    ) -> tuple[Object, Amounts]:
+        """Returns a node of the largest type of one zone. The zones take turns."""
+        largest = {}
+        for template, free in sorted(templates, key=lambda pair: pair[1]["cpu"]):
+            largest[labels_of(template).get(ZONE)] = template, free
+
+        template, free = list(largest.values())[turn % len(largest)]
+        name = f"{_PREFIX}{len(self._added)}"
+        self._added[name] = name_of(template).removeprefix(_PREFIX)
+        return renamed(template, name), free.copy()
 
     @cached_property
     def _new_nodes(self) -> NewNodes:
@@ -309,3 +333,8 @@ def _requests(replica: Replica) -> Amounts:
 
 def _fits(requests: Amounts, free: Amounts) -> bool:
     return all(amount <= free[name] for name, amount in requests.items())
+
+
+def _takes_room_on_new_node(replica: Replica) -> bool:
+    """Whether each node of its type has such a pod, and the pod does not shrink to make room for others."""
+    return replica.belongs_to_node and not (replica.node_bound and replica.node_bound.shrinking)

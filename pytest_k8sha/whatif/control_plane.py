@@ -27,23 +27,25 @@ class ControlPlane:
     """Finds the members in static pods, and else in the roles of nodes. A managed control plane has neither."""
 
     def __init__(self, nodes: Mapping[str, Object], pods: Iterable[Object]) -> None:
+        # By component and node: whether its static pod is ready.
         static: defaultdict[str, dict[str, bool]] = defaultdict(dict)
         for pod in pods:
-            if pod["spec"].get("nodeName") in nodes and (component := node_roles.component_of(pod)):
-                static[component][pod["spec"]["nodeName"]] = is_ready(pod)
+            node = pod["spec"].get("nodeName")
+            component = node_roles.component_of(pod) if node in nodes else ""
+            if component:
+                static[component][node] = is_ready(pod)
 
+        # A member that is known only from the role of its node is ready if the node is.
         servers = {name: True for name, node in nodes.items() if node_roles.runs_api_server(node)}
         etcd = {name: True for name, node in nodes.items() if node_roles.runs_etcd(node)}
-        components = {
-            "etcd": etcd | static["etcd"],
-            **{name: static[name] or servers for name in _STATELESS},
-        }
-        self._members = {
-            name: Members(
-                frozenset(ready), frozenset(n for n in ready if ready[n] and is_ready(nodes[n]))
-            )
-            for name, ready in components.items()
-        }
+        components = {"etcd": etcd | static["etcd"]}
+        for component in _STATELESS:
+            components[component] = static[component] or servers
+
+        self._members: dict[str, Members] = {}
+        for component, members in components.items():
+            ready = [name for name in members if members[name] and is_ready(nodes[name])]
+            self._members[component] = Members(frozenset(members), frozenset(ready))
 
     @property
     def nodes(self) -> set[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from functools import partial
-from itertools import product
+from itertools import chain, product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of
@@ -16,11 +16,12 @@ from pytest_k8sha.rules.workloads import budgets
 from pytest_k8sha.rules.workloads.budget_arithmetic import bound_field
 from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import subject
-from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.whatif.placement import Pod
     from pytest_k8sha.whatif.replicas import Replica, Source
     from pytest_k8sha.whatif.rescheduling import Rescheduling
 
@@ -43,7 +44,7 @@ class Drain:
             for budget in selecting:
                 self._selected[subject(budget)].append(replica)
 
-    def run(self) -> Outcome:
+    def run(self) -> ScenarioOutcome:
         nodes = self._scenario.nodes
         if self._scenario.action == "drain":
             self._cordon(*nodes)
@@ -61,7 +62,7 @@ class Drain:
             *self._blockers.values(),
             *autoscaler_blockers(self._state.source, self._scenario),
         ]
-        return Outcome(self._scenario, self._state.effects(), blockers)
+        return ScenarioOutcome(self._scenario, self._state.effects(), blockers)
 
     def _cordon(self, *nodes: str) -> None:
         """Uncordons the nodes that it cordoned before."""
@@ -75,59 +76,83 @@ class Drain:
         )
 
     def _drain(self, node: str) -> None:
+        """Evicts the pods of a node in rounds, and replaces them after each. Stops when budgets refuse all the rest."""
         pods = self._placement.pods
-        remaining = {
-            replica: pod
-            for replica, pod in pods.items()
-            if pod.node == node
-            and not replica.belongs_to_node
-            and replica not in self._state.missing
-        }
+        remaining = self._evictable_pods(node)
         settled = clock.Deadline(TIMEOUT)
         while remaining:
+            # Without a budget, an eviction always succeeds.
             self._placement.delete([replica for replica in remaining if not self._budgets[replica]])
+
             protected = [replica for replica in remaining if self._budgets[replica]]
-            selecting = {
-                subject(budget): budget
-                for replica in protected
-                for budget in self._budgets[replica]
-            }
-            current = {name: self._counted(budget) for name, budget in selecting.items()}
+            current = self._current_budgets(protected)
             refused = [replica for replica in protected if not self._evict(replica)]
             if len(refused) == len(remaining):
                 # The status may have been read before the controller saw an earlier deletion of pods.
-                single = [
-                    current[subject(self._budgets[r][0])]
-                    for r in refused
-                    if not self._budgets[r][1:]
-                ]
-                if (
-                    any(budget["status"].get("disruptionsAllowed") for budget in single)
-                    and not settled.passed
-                ):
+                if self._allows_disruption(refused, current) and not settled.passed:
                     clock.pause(0.05)
                     continue
 
-                blockers = {
-                    r: self._blocker(r, node, current[subject(self._budgets[r][0])])
-                    for r in refused
-                }
-                handled = [replica for replica in refused if blockers[replica].handled][:1]
-                for blocker in (blockers[replica] for replica in handled or refused):
-                    if self._blockers.setdefault(blocker.subject, blocker).handled:
-                        self._blockers[blocker.subject] = blocker
-
-                if not handled:
+                handled = self._record_blockers(refused, node, current)
+                if handled is None:
                     return
 
-                self._placement.delete(handled)  # as its operator would
-                refused.remove(handled[0])
+                self._placement.delete([handled])  # as its operator would
+                refused.remove(handled)
 
             self._state.deleted([replica for replica in remaining if replica not in refused])
             self._replace()
             remaining = {
                 replica: pod for replica, pod in remaining.items() if pods.get(replica) == pod
             }
+
+    def _evictable_pods(self, node: str) -> dict[Replica, Pod]:
+        pods = {}
+        for replica, pod in self._placement.pods.items():
+            if pod.node == node and not (replica.belongs_to_node or replica in self._state.missing):
+                pods[replica] = pod
+        return pods
+
+    def _current_budgets(self, replicas: list[Replica]) -> dict[str, Object]:
+        """Returns the budgets of the replicas by name, once their status reflects the current pods."""
+        selecting = {}
+        for replica in replicas:
+            for budget in self._budgets[replica]:
+                selecting[subject(budget)] = budget
+        return {name: self._await_status(budget) for name, budget in selecting.items()}
+
+    def _allows_disruption(self, refused: list[Replica], current: dict[str, Object]) -> bool:
+        """Whether the status of a budget contradicts a refusal. A pod with two budgets is refused in any case."""
+        for replica in refused:
+            budget, *overlapping = self._budgets[replica]
+            if not overlapping and current[subject(budget)]["status"].get("disruptionsAllowed"):
+                return True
+        return False
+
+    def _record_blockers(
+        self, refused: list[Replica], node: str, current: dict[str, Object]
+    ) -> Replica | None:
+        """Records why pods are not evicted. If an operator moves one of them itself, returns that one."""
+        blockers = {}
+        for replica in refused:
+            budget = current[subject(self._budgets[replica][0])]
+            blockers[replica] = self._blocker(replica, node, budget)
+
+        # The other pods may be evicted once that one has moved, so their budgets do not count yet.
+        for replica, blocker in blockers.items():
+            if blocker.handled:
+                self._record(blocker)
+                return replica
+
+        for blocker in blockers.values():
+            self._record(blocker)
+        return None
+
+    def _record(self, blocker: Blocker) -> None:
+        """Keeps the first refusal of each budget that stops the drain."""
+        earlier = self._blockers.get(blocker.subject)
+        if earlier is None or earlier.handled:
+            self._blockers[blocker.subject] = blocker
 
     def _evict(self, replica: Replica) -> bool:
         error = self._placement.evict(replica)
@@ -139,8 +164,8 @@ class Drain:
             raise error
         return error is None
 
-    def _counted(self, budget: Object) -> Object:
-        """The budget, once its status reflects the current pods."""
+    def _await_status(self, budget: Object) -> Object:
+        """Returns the budget, once its status reflects the current pods."""
         healthy = sum(
             r.ready and self._state.is_running(r) for r in self._selected[subject(budget)]
         )
@@ -223,27 +248,26 @@ class Drain:
 
 
 def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:
-    """The pods that a node autoscaler does not evict. It replaces its own nodes in an upgrade, but a drain may be that
-    of kubectl. A pod that is no replica of a workload, such as that of a Job, is only named."""
+    """Returns the pods that a node autoscaler does not evict, once for each owner."""
+    autoscalers = NodeAutoscalers(source.inventory).by_name.values()
+    replicas = chain.from_iterable(source.by_node[node] for node in scenario.nodes)
+
     blockers: dict[tuple[str, bool], Blocker] = {}
-    replicas = (replica for node in scenario.nodes for replica in source.by_node[node])
-    for replica, autoscaler in product(
-        replicas, NodeAutoscalers(source.inventory).by_name.values()
-    ):
+    for replica, autoscaler in product(replicas, autoscalers):
         for finding in autoscaler.pod_blockers(replica.owner, [replica.pod]):
-            handled = not (finding.is_failed and replica.workload)
-            unless = (
-                finding.seen
-                if handled
-                else "kubectl drains the nodes"
-                if scenario.action == "drain"
-                else ""
-            )
-            cause = Cause("autoscaler-blocked", finding.seen, remedy=finding.remedy)
             owner = replica.owner
-            blocker = Blocker(
-                owner, replica.node, cause, unless, handled, refused=(owner, source.ready[owner])
-            )
+            # A pod that is no replica of a workload, such as that of a Job, is only named.
+            handled = not (finding.is_failed and replica.workload)
+            if handled:
+                unless = finding.seen
+            elif scenario.action == "drain":
+                unless = "kubectl drains the nodes"
+            else:
+                unless = ""  # in an upgrade, the autoscaler replaces its nodes itself
+
+            cause = Cause("autoscaler-blocked", finding.seen, remedy=finding.remedy)
+            refused = (owner, source.ready[owner])
+            blocker = Blocker(owner, replica.node, cause, unless, handled, refused=refused)
             blockers.setdefault((owner, handled), blocker)
     return list(blockers.values())
 

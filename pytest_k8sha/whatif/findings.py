@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.core.finding import Subject, ref_of
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import verdicts
-from pytest_k8sha.whatif.outcomes import CAPACITY, Blocker, Effect, Outcome
+from pytest_k8sha.whatif.outcomes import CAPACITY, Blocker, ScenarioOutcome, WorkloadEffect
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -69,97 +69,117 @@ class _Problem(NamedTuple):
 
 def report(
     judge: Judge,
-    outcomes: Sequence[Outcome],
+    outcomes: Sequence[ScenarioOutcome],
     workloads: Collection[str],
     namespaces: Collection[str],
 ) -> None:
-    """One finding for each object and cause, which describes its worst scenario. With ``namespaces``, the objects of
-    other namespaces are left out. A name that is not a `Subject` has no object, and is never left out."""
+    """Records one finding for each object and cause, which describes its worst scenario.
+
+    With ``namespaces``, the objects of other namespaces are left out. A name that is not a `Subject` has no object,
+    and is never left out.
+    """
 
     def is_selected(subject: str) -> bool:
         ref = ref_of(subject)
         return not namespaces or ref is None or ref.namespace in namespaces
 
-    groups: defaultdict[tuple[str, Verdict, str], list[_Problem]] = defaultdict(list)
-    effects = [
-        (outcome, e)
-        for outcome in outcomes
-        for e in outcome.effects.values()
-        if is_selected(e.workload)
-    ]
-    scenarios = []
-    rows = [_effect_row(outcome, effect) for outcome, effect in effects]
+    effects = []
     for outcome in outcomes:
-        problems = sorted(
-            _problems(outcome, is_selected), key=lambda p: (p.verdict is not Verdict.FAILED, p.rank)
-        )
-        scenarios.append(_scenario_row(outcome, problems))
-        for problem in problems:
-            groups[problem[:3]].append(problem)
+        effects += [(outcome, e) for e in outcome.effects.values() if is_selected(e.workload)]
 
-        for blocker in (blocker for blocker in outcome.blockers if is_selected(blocker.subject)):
+    rows = [_effect_row(outcome, effect) for outcome, effect in effects]
+    scenario_rows = []
+    groups: defaultdict[tuple[str, Verdict, str], list[_Problem]] = defaultdict(list)
+    for outcome in outcomes:
+        problems = sorted(_problems(outcome, is_selected), key=_failed_and_worst_first)
+        scenario_rows.append(_scenario_row(outcome, problems))
+        for problem in problems:
+            groups[problem.subject, problem.verdict, problem.code].append(problem)
+
+        for blocker in outcome.blockers:
+            if not is_selected(blocker.subject):
+                continue
             if blocker.handled:
+                code = blocker.cause.code
                 judge.skipped(
-                    blocker.subject,
-                    blocker.condition,
-                    code=blocker.cause.code,
-                    related=blocker.related,
+                    blocker.subject, blocker.condition, code=code, related=blocker.related
                 )
             elif blocker.refused[0]:
                 rows.append(_blocker_row(outcome, blocker))
 
-    for (subject, verdict, code), problems in groups.items():
-        first = min(problems, key=lambda problem: problem.rank)
-        worst_of = f" (worst of {len(problems)} scenarios)" if problems[1:] else ""
-        text = _observation(subject, first.sentence) + worst_of
-        if verdict is Verdict.FAILED:
-            remedy = first.remedy or REMEDIES.get(code, "")
-            owner = judge.within(_namespace(subject))
-            owner.failed(
-                subject,
-                seen=text,
-                code=code,
-                remedy=remedy,
-                related=first.related,
-                field=first.field,
-            )
-        else:
-            judge.inconclusive(subject, text, code=code, related=first.related)
+    for problems in groups.values():
+        _report_worst(judge, problems)
 
-    worst = {
-        e.workload: (o, e)
-        for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))
-    }
-    for workload in sorted(
-        {*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}
-    ):
-        text = (
-            _observation(workload, verdicts.describe(*worst[workload]))
-            if workload in worst
-            else "it loses no pod"
-        )
+    with_problems = {subject for subject, _, _ in groups}
+    without_problems = set(filter(is_selected, workloads)) - with_problems
+    _report_survivors(judge, sorted(without_problems), outcomes, effects)
+
+    judge.table("whatif", rows)
+    judge.table("whatif scenarios", scenario_rows)
+
+
+def _failed_and_worst_first(problem: _Problem) -> tuple[bool, float]:
+    return problem.verdict is not Verdict.FAILED, problem.rank
+
+
+def _report_worst(judge: Judge, problems: list[_Problem]) -> None:
+    """Records the worst of the scenarios in which one object has the same problem."""
+    worst = min(problems, key=lambda problem: problem.rank)
+    subject = worst.subject
+    text = _observation(subject, worst.sentence)
+    if len(problems) > 1:
+        text = f"{text} (worst of {len(problems)} scenarios)"
+
+    if worst.verdict is not Verdict.FAILED:
+        judge.inconclusive(subject, text, code=worst.code, related=worst.related)
+        return
+
+    judge.within(_namespace(subject)).failed(
+        subject,
+        seen=text,
+        code=worst.code,
+        remedy=worst.remedy or REMEDIES.get(worst.code, ""),
+        related=worst.related,
+        field=worst.field,
+    )
+
+
+def _report_survivors(
+    judge: Judge,
+    workloads: list[str],
+    outcomes: Sequence[ScenarioOutcome],
+    effects: list[tuple[ScenarioOutcome, WorkloadEffect]],
+) -> None:
+    """Records the workloads that have no problem in any scenario, each with its worst one."""
+    best_first = sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))
+    worst = {effect.workload: (outcome, effect) for outcome, effect in best_first}
+    for workload in workloads:
         risks = [outcome for outcome in outcomes if workload in outcome.other_victims]
         if risks:
             _report_preemption_risk(judge, workload, risks)
+        elif workload in worst:
+            judge.passed(workload, _observation(workload, verdicts.describe(*worst[workload])))
         else:
-            judge.passed(workload, text)
-
-    judge.table("whatif", rows)
-    judge.table("whatif scenarios", scenarios)
+            judge.passed(workload, "it loses no pod")
 
 
-def _report_preemption_risk(judge: Judge, workload: str, outcomes: Sequence[Outcome]) -> None:
-    remaining, ready, setting = min(
-        (*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes
-    )
+def _report_preemption_risk(
+    judge: Judge, workload: str, outcomes: Sequence[ScenarioOutcome]
+) -> None:
+    """Passes a workload that keeps more than half of its pods whichever victims the scheduler chooses."""
+    cases = [(*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes]
+    remaining, ready, setting = min(cases)
+
     reason = "the scheduler preempts pods, and may choose other victims than on the copy"
-    text = _observation(
-        workload, f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}"
-    )
-    (judge.passed if 2 * remaining > ready else judge.inconclusive)(workload, text)
+    sentence = f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}"
+    text = _observation(workload, sentence)
+    if 2 * remaining > ready:
+        judge.passed(workload, text)
+    else:
+        judge.inconclusive(workload, text)
 
 
-def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[_Problem]:
+def _problems(outcome: ScenarioOutcome, is_selected: Callable[[str], bool]) -> Iterator[_Problem]:
     setting = verdicts.setting(outcome.scenario)
     if outcome.control_plane:
         sentence = f"{setting}, the control plane is down: {outcome.control_plane}"
@@ -193,7 +213,7 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
         yield _Problem(_NODE_CAPACITY, verdict, "too-few-nodes", sentence, 2 + 1 / shortage.pods)
 
 
-def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, Any]:
+def _scenario_row(outcome: ScenarioOutcome, problems: Sequence[_Problem]) -> dict[str, Any]:
     sentences = [problem.sentence for problem in problems[:1]]
     if outcome.shortage and any(problem.code == "too-few-nodes" for problem in problems[1:]):
         mitigation = (
@@ -214,7 +234,7 @@ def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, A
     }
 
 
-def _effect_row(outcome: Outcome, effect: Effect) -> dict[str, Any]:
+def _effect_row(outcome: ScenarioOutcome, effect: WorkloadEffect) -> dict[str, Any]:
     webhooks = (
         f"; webhooks assumed to admit the new pods: {', '.join(effect.webhooks)}"
         if effect.webhooks
@@ -234,9 +254,11 @@ def _effect_row(outcome: Outcome, effect: Effect) -> dict[str, Any]:
     }
 
 
-def _blocker_row(outcome: Outcome, blocker: Blocker) -> dict[str, Any]:
+def _blocker_row(outcome: ScenarioOutcome, blocker: Blocker) -> dict[str, Any]:
     name, ready = blocker.refused
-    return _effect_row(outcome, outcome.effects.get(name) or Effect(name, ready, ready, ready)) | {
+    return _effect_row(
+        outcome, outcome.effects.get(name) or WorkloadEffect(name, ready, ready, ready)
+    ) | {
         "verdict": str(Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED),
         "reason": verdicts.describe_blocker(outcome.scenario, blocker),
         "blocker": str(blocker.subject),
@@ -244,11 +266,13 @@ def _blocker_row(outcome: Outcome, blocker: Blocker) -> dict[str, Any]:
 
 
 def _observation(subject: str, sentence: str) -> str:
-    """The sentence as it follows its subject in a finding."""
-    return sentence[0].lower() + (
-        sentence[1:].replace(subject, "it", 1) if "/" in subject else sentence[1:]
-    )
+    """Returns the sentence as it follows its subject in a finding."""
+    rest = sentence[1:]
+    if "/" in subject:  # the name of an object, unlike "control plane"
+        rest = rest.replace(subject, "it", 1)
+    return sentence[0].lower() + rest
 
 
 def _namespace(subject: str) -> str:
-    return ref.namespace if (ref := ref_of(subject)) else ""
+    ref = ref_of(subject)
+    return ref.namespace if ref else ""

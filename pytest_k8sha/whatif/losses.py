@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_ready
 from pytest_k8sha.rules.workloads.scheduler import taints
-from pytest_k8sha.whatif.outcomes import FENCING, Cause, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import FENCING, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 
 if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Replica
@@ -15,45 +15,62 @@ if TYPE_CHECKING:
 
 _NO_SCHEDULE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 _NO_EXECUTE = {**_NO_SCHEDULE, "effect": "NoExecute"}
+_NO_CONTROL_PLANE = Cause("control-plane", "the control plane is down, so no pod is replaced")
 _NOT_EVICTED = Cause(
     "tolerates-lost-node", "its pods tolerate an unreachable node without a time limit"
 )
 
 
-def lose(state: Rescheduling, scenario: Scenario) -> Outcome:
-    state.lost, control_plane = set(scenario.nodes), state.source.control_plane
-    replicas = [
-        r for node in scenario.nodes for r in state.source.by_node[node] if not r.belongs_to_node
-    ]
+def lose(state: Rescheduling, scenario: Scenario) -> ScenarioOutcome:
+    """Makes the nodes of a scenario unreachable, and replaces their pods."""
+    control_plane = state.source.control_plane
+    state.lost = set(scenario.nodes)
+    replicas = []
+    for node in scenario.nodes:
+        replicas += [r for r in state.source.by_node[node] if not r.belongs_to_node]
+
     state.placement.taint(scenario.nodes, _NO_SCHEDULE, _NO_EXECUTE)
     state.placement.delete(replicas)
+
     outage = control_plane.outage(state.lost)
     if outage:
-        state.deleted(
-            replicas, Cause("control-plane", "the control plane is down, so no pod is replaced")
-        )
+        state.deleted(replicas, _NO_CONTROL_PLANE)
     else:
         state.deleted(replicas)
         state.deleted(list(filter(_is_never_evicted, replicas)), _NOT_EVICTED)
         state.replace()
 
     effects = state.effects()
-    paused = _zones_without_eviction(state)
-    for replica in replicas:
-        effect = effects.get(replica.workload)
-        if effect and replica not in state.missing and FENCING not in effect.conditions:
-            is_exclusive = replica.controller == "StatefulSet" or state.source.has_attached_volume(
-                replica
-            )
-            if is_exclusive or state.source.zone_of(replica.node) in paused:
-                effect.conditions.append(FENCING)
+    _require_fencing(state, replicas, effects)
 
     uncertainty = "" if outage else control_plane.uncertainty(state.lost)
     if uncertainty and control_plane.loses_majority(state.lost):
         for effect in effects.values():
             effect.conditions.append("etcd keeps its quorum")
 
-    return Outcome(scenario, effects, control_plane=outage, control_plane_uncertainty=uncertainty)
+    return ScenarioOutcome(
+        scenario, effects, control_plane=outage, control_plane_uncertainty=uncertainty
+    )
+
+
+def _require_fencing(
+    state: Rescheduling, replicas: list[Replica], effects: dict[str, WorkloadEffect]
+) -> None:
+    """Adds `FENCING` to the conditions of the workloads that the copy replaces sooner than a real cluster would.
+
+    The pod of an unreachable node stays Terminating. Until it is gone, a StatefulSet creates no pod of the same name,
+    and its volume stays attached.
+    """
+    source = state.source
+    paused = _zones_without_eviction(state)
+    for replica in replicas:
+        effect = effects.get(replica.workload)
+        if not effect or replica in state.missing or FENCING in effect.conditions:
+            continue
+
+        is_exclusive = replica.controller == "StatefulSet" or source.has_attached_volume(replica)
+        if is_exclusive or source.zone_of(replica.node) in paused:
+            effect.conditions.append(FENCING)
 
 
 def _zones_without_eviction(state: Rescheduling) -> set[str]:
@@ -74,6 +91,7 @@ def _zones_without_eviction(state: Rescheduling) -> set[str]:
 
 def _is_never_evicted(replica: Replica) -> bool:
     """The taint eviction controller uses the first toleration that matches."""
-    node = {"spec": {"taints": [_NO_EXECUTE]}}
-    matching = [t for t in replica.pod["spec"].get("tolerations") or [] if taints.admits(node, [t])]
-    return bool(matching) and matching[0].get("tolerationSeconds") is None
+    for toleration in replica.pod["spec"].get("tolerations") or []:
+        if taints.tolerates(toleration, _NO_EXECUTE):
+            return toleration.get("tolerationSeconds") is None
+    return False

@@ -1,4 +1,4 @@
-"""Scenarios, and their effects on workloads."""
+"""Scenarios, and what a rehearsal measures in them. These are observations, which `verdicts` judges."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Cause:
 
 
 @dataclass
-class Effect:
+class WorkloadEffect:
     """The ready replicas of a workload before a scenario, at the worst moment, and after rescheduling."""
 
     workload: str
@@ -106,11 +106,11 @@ class Shortage:
 
 
 @dataclass
-class Outcome:
+class ScenarioOutcome:
     """The result of one scenario. ``effects`` has only the affected workloads, by name."""
 
     scenario: Scenario
-    effects: dict[str, Effect] = field(default_factory=dict)
+    effects: dict[str, WorkloadEffect] = field(default_factory=dict)
     blockers: list[Blocker] = field(default_factory=list)
     shortage: Shortage | None = None
     control_plane: str = ""

@@ -102,13 +102,13 @@ class Placement:
 
     def taint(self, names: Iterable[str], *taints: Object) -> None:
         """Gives the nodes these taints in addition to those that they have in the source."""
-        specs = (
-            (self.source.nodes[name], self.source.nodes[name].get("spec") or {}) for name in names
-        )
-        self.put_nodes(
-            {**n, "spec": {**spec, "taints": [*(spec.get("taints") or []), *taints]}}
-            for n, spec in specs
-        )
+        tainted = []
+        for name in names:
+            node = self.source.nodes[name]
+            spec = node.get("spec") or {}
+            own_taints = spec.get("taints") or []
+            tainted.append(node | {"spec": spec | {"taints": [*own_taints, *taints]}})
+        self.put_nodes(tainted)
 
     def node_of(self, replica: Replica) -> str:
         return self.pods[replica].node if replica in self.pods else ""

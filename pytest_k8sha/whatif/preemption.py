@@ -12,38 +12,44 @@ if TYPE_CHECKING:
 
 
 def other_victims(state: Rescheduling) -> dict[str, tuple[int, int]]:
-    """The scheduler prefers victims with a low priority. Among equal ones, start times and the order of the new pods
-    decide."""
-    source = state.source
-    placement = state.placement
-    losers = [
-        r
-        for r, cause in state.missing.items()
-        if r in state.victims or (cause and cause.code == CAPACITY)
-    ]
+    """Returns the workloads that could have been preempted, with their ready pods at worst and before the scenario.
+
+    The scheduler prefers victims with a low priority. Among equal ones, start times and the order of the new pods
+    decide, and those differ between the copy and the source.
+    """
+    losers = []
+    for replica, cause in state.missing.items():
+        if replica in state.victims or (cause and cause.code == CAPACITY):
+            losers.append(replica)
     if not (state.victims and losers):
         return {}
 
-    preemptors = {
-        (replica.priority, source.matching(*source.constraints(replica)))
-        for replica in filter(state.is_running, placement.moved)
-        if replica.pod["spec"].get("preemptionPolicy") != "Never"
-    }
     highest = max(replica.priority for replica in losers)
-    candidates = Counter(
-        replica.workload
-        for replica in filter(state.is_running, source.replicas)
-        if replica.workload and replica.ready and replica.priority <= highest
-        if any(
-            replica.priority < priority and placement.node_of(replica) in nodes
-            for priority, nodes in preemptors
-        )
-    )
     missing = Counter(replica.workload for replica in state.missing if replica.ready)
-    return {
-        workload: (
-            source.ready[workload] - missing[workload] - min(count, len(losers)),
-            source.ready[workload],
-        )
-        for workload, count in candidates.items()
-    }
+    result = {}
+    for workload, count in _preemptible_pods(state, highest).items():
+        ready = state.source.ready[workload]
+        lost = missing[workload] + min(count, len(losers))
+        result[workload] = (ready - lost, ready)
+    return result
+
+
+def _preemptible_pods(state: Rescheduling, highest: int) -> Counter[str]:
+    """Counts, by workload, the running pods with a priority up to ``highest`` whose node a new pod could have taken."""
+    source = state.source
+    preemptors = set()
+    for replica in state.placement.moved:
+        if state.is_running(replica) and replica.pod["spec"].get("preemptionPolicy") != "Never":
+            preemptors.add((replica.priority, source.matching(*source.constraints(replica))))
+
+    counts: Counter[str] = Counter()
+    for replica in source.replicas:
+        if not (replica.workload and replica.ready and state.is_running(replica)):
+            continue
+        if replica.priority > highest:
+            continue
+
+        node = state.placement.node_of(replica)
+        if any(replica.priority < priority and node in nodes for priority, nodes in preemptors):
+            counts[replica.workload] += 1
+    return counts

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter, defaultdict
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import (
@@ -29,7 +28,7 @@ from pytest_k8sha.rules.workloads import (
     unmanaged_pods,
 )
 from pytest_k8sha.rules.workloads.model import ZONE, Inventory, Workload
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints, volumes
 from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.control_plane import ControlPlane
 
@@ -70,12 +69,7 @@ class Replica:
 
     @cached_property
     def claims(self) -> tuple[str, ...]:
-        volumes = self.pod["spec"].get("volumes") or []
-        return tuple(
-            filter(
-                None, (value_at(volume, "persistentVolumeClaim.claimName") for volume in volumes)
-            )
-        )
+        return tuple(volumes.claim_names(self.pod["spec"]))
 
     @cached_property
     def owner(self) -> str:
@@ -153,7 +147,6 @@ class Source:
             list, grouped((replica.node, replica) for replica in self.replicas)
         )
         self._by_name: dict[str, dict[tuple[str, str], Object]] = {}
-        self._matching: dict[str, frozenset[str]] = {}
 
     @cached_property
     def control_plane(self) -> ControlPlane:
@@ -169,46 +162,34 @@ class Source:
         return self._by_name[resource].get((namespace, name), {})
 
     def constraints(self, replica: Replica) -> list[Object]:
-        """The node constraints of the pod, then those of each of its volumes, each as a pod spec."""
+        """Returns the node constraints of the pod, then those of each of its volumes, each as a pod spec."""
         spec = replica.pod["spec"]
-        affinity = {"nodeAffinity": value_at(spec, "affinity.nodeAffinity")}
-        tolerations = spec.get("tolerations") or []
-        constraints = [
-            {
-                "nodeSelector": spec.get("nodeSelector"),
-                "affinity": affinity,
-                "tolerations": tolerations,
-            }
-        ]
+        own = {
+            "nodeSelector": spec.get("nodeSelector"),
+            "affinity": {"nodeAffinity": value_at(spec, "affinity.nodeAffinity")},
+            "tolerations": spec.get("tolerations") or [],
+        }
+
+        constraints = [own]
         for name in replica.claims:
             claim = self.find("persistentvolumeclaims", name, replica.namespace)
             volume = self.find("persistentvolumes", value_at(claim, "spec.volumeName"))
-            required = value_at(volume, "spec.nodeAffinity.required")
-            if required:
-                constraints.append(
-                    {**node_affinity.requiring(required), "tolerations": [{"operator": "Exists"}]}
-                )
+            affinity = volumes.affinity_of(volume, zone_labels=False)
+            if affinity:  # taints do not concern a volume
+                constraints.append(affinity | {"tolerations": [{"operator": "Exists"}]})
         return constraints
 
     def matching(self, *constraints: Object) -> frozenset[str]:
-        """The ready and schedulable nodes of the source that meet all constraints."""
-        key = json.dumps(constraints)
-        if key not in self._matching:
-            self._matching[key] = frozenset(
-                name_of(n) for n in self.inventory.nodes if accepts(n, *constraints)
-            )
-        return self._matching[key]
+        """Returns the ready and schedulable nodes of the source that meet all constraints."""
+        filters = self.inventory.node_filters
+        passing = [filters.feasible(spec, only_schedulable=False) for spec in constraints]
+        return filters.intersection(filters.schedulable, *passing)
 
     def has_attached_volume(self, replica: Replica) -> bool:
         """Whether one of its volumes must be detached from its node before another node can use it."""
         for name in replica.claims:
-            modes = (
-                value_at(
-                    self.find("persistentvolumeclaims", name, replica.namespace), "spec.accessModes"
-                )
-                or ()
-            )
-            if not any(mode.endswith("Many") for mode in modes):
+            claim = self.find("persistentvolumeclaims", name, replica.namespace)
+            if not any(mode.endswith("Many") for mode in volumes.access_modes(claim)):
                 return True
         return False
 
@@ -217,6 +198,7 @@ class Source:
 
 
 def accepts(node: Object, *constraints: Object) -> bool:
+    """Like `Source.matching`, for one node that need not exist in the source."""
     return all(
         node_affinity.matches(spec, node) and taints.admits(node, spec["tolerations"])
         for spec in constraints
@@ -224,34 +206,53 @@ def accepts(node: Object, *constraints: Object) -> bool:
 
 
 def _inventory(snapshot: ClusterSnapshot) -> Inventory:
-    """The workloads of all namespaces."""
-    paths = {
-        (crd["spec"]["group"], crd["spec"]["names"]["kind"]): path.lstrip(".")
-        for crd in snapshot["customresourcedefinitions.apiextensions.k8s.io"]
-        for version in crd["spec"]["versions"]
-        if (path := value_at(version, "subresources.scale.specReplicasPath"))
-    }
+    """Returns the workloads of all namespaces."""
+    workloads = []
+    for kind in KINDS:
+        workloads += [Workload(obj) for obj in snapshot.of_kind("apps", kind)]
 
-    def scale_of(obj: Object) -> tuple[int, str] | None:
-        path = paths.get((group_of(obj), obj["kind"]))
-        if path and isinstance(count := value_at(obj, path), int):
-            return (count, path)
-        return None
+    schedulable = []
+    others = []
+    for node in snapshot["nodes"]:
+        if is_ready(node) and not value_at(node, "spec.unschedulable"):
+            schedulable.append(node)
+        else:
+            others.append(node)
 
-    def is_usable(node: Object) -> bool:
-        return is_ready(node) and not value_at(node, "spec.unschedulable")
-
+    pods = [pod for pod in snapshot["pods"] if not (is_terminated(pod) or is_being_deleted(pod))]
     inventory = Inventory(
-        workloads=[Workload(obj) for kind in KINDS for obj in snapshot.of_kind("apps", kind)],
+        workloads=workloads,
         services=snapshot["services"],
         budgets=snapshot["poddisruptionbudgets.policy"],
         replica_sets=snapshot["replicasets.apps"],
-        pods=[pod for pod in snapshot["pods"] if not (is_terminated(pod) or is_being_deleted(pod))],
-        nodes=[node for node in snapshot["nodes"] if is_usable(node)],
-        resting=[node for node in snapshot["nodes"] if not is_usable(node)],
+        pods=pods,
+        nodes=schedulable,
+        resting=others,
         objects=snapshot.of_kind,
     )
-    return owners.complete(inventory, scale_of)
+    return owners.complete(inventory, partial(_replica_count, _replica_paths(snapshot)))
+
+
+def _replica_paths(snapshot: ClusterSnapshot) -> dict[tuple[str, str], str]:
+    """Returns the field with the replica count, by API group and kind, for custom kinds with a scale subresource."""
+    paths = {}
+    for crd in snapshot["customresourcedefinitions.apiextensions.k8s.io"]:
+        spec = crd["spec"]
+        for version in spec["versions"]:
+            path = value_at(version, "subresources.scale.specReplicasPath")
+            if path:
+                paths[spec["group"], spec["names"]["kind"]] = path.lstrip(".")
+    return paths
+
+
+def _replica_count(paths: dict[tuple[str, str], str], obj: Object) -> tuple[int, str] | None:
+    """Returns the replica count of a custom resource and its field; None if it has none."""
+    path = paths.get((group_of(obj), obj["kind"]))
+    if not path:
+        return None
+
+    count = value_at(obj, path)
+    return (count, path) if isinstance(count, int) else None
 
 
 def _replicas(inventory: Inventory) -> list[Replica]:

@@ -12,7 +12,7 @@ from pytest_k8sha.rules.workloads import pod_quotas, pod_resources
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.whatif import stateful_sets, unschedulable
 from pytest_k8sha.whatif.admission import Admission, other_scheduler
-from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, Effect
+from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, WorkloadEffect
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -135,29 +135,13 @@ class Rescheduling:
         return sorted(replicas, key=key)
 
     def _rejection(self, replica: Replica, batch: dict[Replica, Object]) -> Cause | None:
+        """Returns why no new pod of a replica reaches the scheduler. ``batch`` has the pods admitted before it."""
         replacement = self.admission.replacement(replica)
-        if replacement.cause:
-            return replacement.cause
-        if replica.returns_to_node and replica.node in self.lost | self.cordoned:
-            return Cause(
-                "node-name", f"it returns only when node {replica.node} is schedulable again"
-            )
-
-        node = replica.template.get("nodeName")
-        if node in self.lost or node in self.retired:
-            return Cause("node-name", "its pod template sets nodeName")
-
-        for earlier in stateful_sets.predecessors(self.source, replica):
-            if not earlier.ready:
-                return Cause(
-                    "ordered-start",
-                    f"its pods start in order, and {name_of(earlier.pod)} is not ready",
-                )
-
-            # A shortage counts all pods.
-            cause = self.missing.get(earlier)
-            if cause and cause.code != CAPACITY:
-                return cause
+        cause = (
+            replacement.cause or self._node_name_cause(replica) or self._start_order_cause(replica)
+        )
+        if cause:
+            return cause
 
         for webhook in replacement.webhooks:
             if webhook.servers is not None and not any(map(self.is_running, webhook.servers)):
@@ -165,23 +149,52 @@ class Rescheduling:
                 return Cause("webhook-unavailable", text)
 
         if replacement.exceeds_quota:
-            # A pod that stays on a lost node still counts.
-            moved = [
-                r
-                for r in self.placement.moved
-                if r.namespace == replica.namespace and r not in self._final
-            ]
-            added = [
-                self.admission.manifest(r)
-                for r in moved
-                if r in batch or r in self.pending or self.is_running(r)
-            ]
-            quotas = self.admission.quotas[replica.namespace]
-            removed = [other.pod for other in moved]
-            reason = pod_quotas.rejection(quotas, replacement.manifest, removed, added)
-            if reason:
-                return Cause("quota", f"a quota rejects a new pod ({reason})")
+            return self._quota_cause(replica, replacement.manifest, batch)
         return None
+
+    def _node_name_cause(self, replica: Replica) -> Cause | None:
+        if replica.returns_to_node and replica.node in self.lost | self.cordoned:
+            text = f"it returns only when node {replica.node} is schedulable again"
+            return Cause("node-name", text)
+
+        node = replica.template.get("nodeName")
+        if node in self.lost or node in self.retired:
+            return Cause("node-name", "its pod template sets nodeName")
+        return None
+
+    def _start_order_cause(self, replica: Replica) -> Cause | None:
+        """A StatefulSet may create a pod only when those with lower ordinals are ready."""
+        for earlier in stateful_sets.predecessors(self.source, replica):
+            if not earlier.ready:
+                text = f"its pods start in order, and {name_of(earlier.pod)} is not ready"
+                return Cause("ordered-start", text)
+
+            # A shortage counts all pods, so those after a pod without room are tried too.
+            cause = self.missing.get(earlier)
+            if cause and cause.code != CAPACITY:
+                return cause
+        return None
+
+    def _quota_cause(
+        self, replica: Replica, manifest: Object, batch: dict[Replica, Object]
+    ) -> Cause | None:
+        """Evaluates the quotas of a namespace, with the pods that the scenario has removed and added so far."""
+        removed = []
+        added = []
+        for other in self.placement.moved:
+            # A pod that stays on a lost node still counts.
+            if other.namespace != replica.namespace or other in self._final:
+                continue
+
+            removed.append(other.pod)
+            if other in batch or other in self.pending or self.is_running(other):
+                added.append(self.admission.manifest(other))
+
+        quotas = self.admission.quotas[replica.namespace]
+        reason = pod_quotas.rejection(quotas, manifest, removed, added)
+        if not reason:
+            return None
+        return Cause("quota", f"a quota rejects a new pod ({reason})")
 
     def is_running(self, replica: Replica) -> bool:
         node = self.placement.node_of(replica)
@@ -192,47 +205,52 @@ class Rescheduling:
             replica.workload for replica in self.missing if replica.ready and replica.workload
         )
 
-    def effects(self) -> dict[str, Effect]:
+    def effects(self) -> dict[str, WorkloadEffect]:
+        """Returns the effect on each workload that has lost a ready pod so far."""
         missing = self._missing_counts()
-        ready = self.source.ready
-        effects = {
-            name: Effect(
-                name, ready[name], lowest, ready[name] - missing[name], voluntary=not self.lost
-            )
-            for name, lowest in sorted(self._lowest.items())
-        }
+        effects = {}
+        for name, lowest in sorted(self._lowest.items()):
+            before = self.source.ready[name]
+            after = before - missing[name]
+            effects[name] = WorkloadEffect(name, before, lowest, after, voluntary=not self.lost)
+
         for replica in self.placement.moved:
-            if not (replica.ready and (effect := effects.get(replica.workload))):
+            effect = effects.get(replica.workload)
+            if not (replica.ready and effect):
                 continue
 
             effect.stateful |= replica.controller == "StatefulSet" or replica.has_operator
             effect.desired = self.source.desired.get(replica.workload, 0)
             effect.preempted |= replica in self.victims
             if replica in self.missing:
-                effect.cause = effect.cause or self.missing[replica]
-                is_certain = replica not in self.pending or (
-                    effect.cause and effect.cause.code == "volume-topology"
-                )
-                if not is_certain and (scheduler := other_scheduler(replica)):
-                    effect.mitigation = f"scheduler {scheduler} may decide differently"
-                continue
-
-            replacement = self.admission.replacement(replica)
-            if self.placement.node_of(replica) in self.retired:
-                effect.conditions.append(
-                    "the drained nodes stay, since its new pods tolerate the cordon"
-                )
-                effect.stays_on_drained_node = True
-
-            effect.conditions = list(dict.fromkeys([*effect.conditions, *replacement.conditions]))
-            effect.webhooks = sorted(
-                {webhook.configuration["name"] for webhook in replacement.webhooks}
-            )
+                self._add_missing_pod(effect, replica)
+            else:
+                self._add_replaced_pod(effect, replica)
 
         self._mark_races_for_quota(effects)
         return effects
 
-    def _mark_races_for_quota(self, effects: dict[str, Effect]) -> None:
+    def _add_missing_pod(self, effect: WorkloadEffect, replica: Replica) -> None:
+        effect.cause = effect.cause or self.missing[replica]
+
+        # Only the default scheduler runs on the copy, but no other one could move a volume either.
+        is_tied_to_volume = effect.cause and effect.cause.code == "volume-topology"
+        if replica in self.pending and not is_tied_to_volume:
+            scheduler = other_scheduler(replica)
+            if scheduler:
+                effect.mitigation = f"scheduler {scheduler} may decide differently"
+
+    def _add_replaced_pod(self, effect: WorkloadEffect, replica: Replica) -> None:
+        replacement = self.admission.replacement(replica)
+        if self.placement.node_of(replica) in self.retired:
+            condition = "the drained nodes stay, since its new pods tolerate the cordon"
+            effect.conditions.append(condition)
+            effect.stays_on_drained_node = True
+
+        effect.conditions = list(dict.fromkeys([*effect.conditions, *replacement.conditions]))
+        effect.webhooks = sorted({hook.configuration["name"] for hook in replacement.webhooks})
+
+    def _mark_races_for_quota(self, effects: dict[str, WorkloadEffect]) -> None:
         """Controllers race for the rest of an exceeded quota, so any of their workloads may be the one that loses."""
         causes = {
             r.namespace: cause

@@ -17,7 +17,7 @@ from pytest_k8sha.whatif.rescheduling import Rescheduling
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.whatif.outcomes import Outcome, Scenario
+    from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome
 
 
 def rehearse(
@@ -25,7 +25,7 @@ def rehearse(
     scenarios: Iterable[Scenario],
     journal: Journal,
     used: bare_copy.UsedCopy | None = None,
-) -> list[Outcome]:
+) -> list[ScenarioOutcome]:
     """Returns the outcome of each scenario, in their order."""
     with closing(Sweep(snapshot, journal, used)) as sweep:
         return list(map(sweep.run, scenarios))
@@ -41,7 +41,7 @@ class Sweep:
         self._journal = journal
         self._used = used
         self.trials = 0
-        self._outcomes: dict[Hashable, Outcome] = {}
+        self._outcomes: dict[Hashable, ScenarioOutcome] = {}
         self._stack = ExitStack()
         self._started = False
 
@@ -49,7 +49,7 @@ class Sweep:
         self._started = False
         self._stack.close()
 
-    def run(self, scenario: Scenario) -> Outcome:
+    def run(self, scenario: Scenario) -> ScenarioOutcome:
         key = self._equivalence(scenario)
         if key not in self._outcomes:
             try:
@@ -75,7 +75,7 @@ class Sweep:
             (r.revision, r.ready) for r in replicas
         )
 
-    def _trial(self, scenario: Scenario) -> Outcome:
+    def _trial(self, scenario: Scenario) -> ScenarioOutcome:
         if not self._started:
             copy = bare_copy.start(self.source, self._journal, self._used)
             self._placement, self._faults = self._stack.enter_context(copy)

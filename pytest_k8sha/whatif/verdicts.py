@@ -9,10 +9,10 @@ from pytest_k8sha.whatif.outcomes import (
     CAPACITY,
     FENCING,
     Blocker,
-    Effect,
-    Outcome,
     Scenario,
+    ScenarioOutcome,
     Shortage,
+    WorkloadEffect,
 )
 
 COLOCATED = "replicas-colocated"
@@ -32,7 +32,7 @@ _BY_DESIGN = frozenset(
 with two of three."""
 
 
-def verdict_of(effect: Effect) -> Verdict:
+def verdict_of(effect: WorkloadEffect) -> Verdict:
     """Inconclusive where something that the copy cannot know decides between passed and failed."""
     if _is_colocated(effect) or (_stays_short(effect) and not effect.mitigation):
         return Verdict.FAILED
@@ -51,7 +51,7 @@ def verdict_of(effect: Effect) -> Verdict:
     return Verdict.PASSED
 
 
-def code_of(effect: Effect) -> str:
+def code_of(effect: WorkloadEffect) -> str:
     """The cause code of a failed or inconclusive effect."""
     if _stays_short(effect):
         return effect.cause.code if effect.cause else CAPACITY
@@ -64,11 +64,11 @@ def code_of(effect: Effect) -> str:
     return "conditional-recovery"
 
 
-def _is_colocated(effect: Effect) -> bool:
+def _is_colocated(effect: WorkloadEffect) -> bool:
     return not (effect.voluntary or effect.preempted) and effect.before > 1 and not effect.lowest
 
 
-def _stays_short(effect: Effect) -> bool:
+def _stays_short(effect: WorkloadEffect) -> bool:
     """If workloads compete for room, each is judged as the loser, so that the verdict is the same in every run."""
     # The shortage has its own finding.
     acceptable = _BY_DESIGN | {CAPACITY} if effect.order_dependent else _BY_DESIGN
@@ -77,11 +77,11 @@ def _stays_short(effect: Effect) -> bool:
     )
 
 
-def _is_enough(effect: Effect, replicas: int) -> bool:
+def _is_enough(effect: WorkloadEffect, replicas: int) -> bool:
     return 2 * replicas >= effect.before
 
 
-def _has_no_majority(effect: Effect, replicas: int) -> bool:
+def _has_no_majority(effect: WorkloadEffect, replicas: int) -> bool:
     members = max(effect.before, effect.desired)
     return effect.stateful and members > 2 and 0 < 2 * replicas <= members
 
@@ -95,34 +95,38 @@ def setting(scenario: Scenario) -> str:
     return f"After draining {scenario.name}"
 
 
-def describe(outcome: Outcome, effect: Effect) -> str:
+def describe(outcome: ScenarioOutcome, effect: WorkloadEffect) -> str:
     """A sentence such as ``Without zone a, Deployment shop/checkout has 0 of 3 replicas: …``."""
     return f"{setting(outcome.scenario)}, {effect.workload} {consequence(effect)}"
 
 
-def consequence(effect: Effect) -> str:
-    total = f"of {effect.before} replica{'s' if effect.before > 1 else ''}"
-    if effect.cause and effect.after == effect.before:
-        text = f"may lose replicas: {effect.cause.text}"
-    elif effect.cause:
-        preempted = "its pods are preempted, and " if effect.preempted else ""
-        text = f"has {effect.after} {total}: {preempted}{effect.cause.text}"
-    elif effect.order_dependent and not effect.voluntary:
-        text = f"may keep only {effect.lowest} {total}: its new pods compete with others for too little room"
-    else:
-        text = f"has {effect.lowest} {total} until its {'preempted ' if effect.preempted else ''}pods are replaced"
+def consequence(effect: WorkloadEffect) -> str:
+    """Returns what follows the name of the workload in a sentence, such as ``has 0 of 3 replicas: …``."""
+    parts = [_describe_replicas(effect)]
+    if effect.order_dependent and effect.cause:
+        parts.append("the order of the new pods decides which of them run")
+    if _has_no_majority(effect, effect.after):
+        parts.append("that is no majority, in case it needs a quorum")
+    if effect.conditions:
+        parts.append(f"it recovers only if {' and '.join(effect.conditions)}")
+    if effect.mitigation:
+        parts.append(effect.mitigation)
+    return "; ".join(parts)
 
-    notes = [
-        "the order of the new pods decides which of them run"
-        if effect.order_dependent and effect.cause
-        else "",
-        "that is no majority, in case it needs a quorum"
-        if _has_no_majority(effect, effect.after)
-        else "",
-        f"it recovers only if {' and '.join(effect.conditions)}" if effect.conditions else "",
-        effect.mitigation,
-    ]
-    return "; ".join(filter(None, [text, *notes]))
+
+def _describe_replicas(effect: WorkloadEffect) -> str:
+    replicas = "replicas" if effect.before > 1 else "replica"
+    total = f"of {effect.before} {replicas}"
+    if effect.cause and effect.after == effect.before:
+        return f"may lose replicas: {effect.cause.text}"
+    if effect.cause:
+        preempted = "its pods are preempted, and " if effect.preempted else ""
+        return f"has {effect.after} {total}: {preempted}{effect.cause.text}"
+    if effect.order_dependent and not effect.voluntary:
+        return f"may keep only {effect.lowest} {total}: its new pods compete with others for too little room"
+
+    pods = "preempted pods" if effect.preempted else "pods"
+    return f"has {effect.lowest} {total} until its {pods} are replaced"
 
 
 def describe_shortage(shortage: Shortage) -> str:

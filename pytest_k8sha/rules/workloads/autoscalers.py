@@ -24,7 +24,6 @@ from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_autoscaler
 from pytest_k8sha.rules.workloads.model import SINGLE_WORKER, Inventory, Object, Workload, age
 from pytest_k8sha.rules.workloads.results import code_of, require
-from pytest_k8sha.rules.workloads.scale_to_zero import AutoscalerProblem
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
@@ -87,51 +86,72 @@ def autoscalers(inventory: Inventory, *, real: bool) -> Iterator[Finding]:
         (_target(scaler), scaler["metadata"]["name"]) for scaler in inventory.autoscalers
     )
     for scaler in inventory.autoscalers:
-        problems = [*_range_problems(inventory, scaler), *_target_problems(inventory, scaler)]
-        competing = by_target[_target(scaler)]
-        if len(competing) > 1 and all(_target(scaler)):
-            ambiguous = f"the autoscalers {', '.join(competing)} have the same target, so none of them scales it"
-            remedy = "keep one autoscaler, with all metrics in spec.metrics"
-            source = scale_to_zero.source_of(scaler)
-            if source:
-                remedy = source.generator.shared_target_remedy
+        yield _judge_autoscaler(inventory, scaler, by_target[_target(scaler)], real=real)
 
-            problems.append(
-                AutoscalerProblem("shared-target", ambiguous, remedy, "spec.scaleTargetRef")
-            )
 
-        idle = _idle(scaler, real=real)
-        if idle and not problems and age(idle[1]) < WARM_UP:
-            reason = f"{idle[0].observation}; it may still be waiting for its first metrics"
-            yield Finding.inconclusive(scaler, reason)
-            continue
+def _judge_autoscaler(
+    inventory: Inventory, scaler: Object, competing: list[str], *, real: bool
+) -> Finding:
+    """Combines all problems of an autoscaler into one finding. ``competing`` names all those with its target."""
+    problems = [
+        *_range_problems(inventory, scaler),
+        *_target_problems(inventory, scaler),
+        *_shared_target_problems(scaler, competing),
+    ]
 
-        problems += idle[:1] if idle else ()
-        source = scale_to_zero.source_of(scaler)
-        if source and (obj := source.read(inventory.indexes)):
-            problems += source.generator.problems(obj)
-        if not problems and (reason := scale_to_zero.unread_minimum(inventory.indexes, scaler)):
-            yield Finding.inconclusive(scaler, reason)
-            continue
+    condition = _failed_condition(scaler, real=real)
+    if condition:
+        idle = _condition_problem(scaler, condition)
+        if not problems and age(condition["lastTransitionTime"]) < WARM_UP:
+            reason = f"{idle.seen}; it may still be waiting for its first metrics"
+            return Finding.inconclusive(scaler, reason)
+        problems.append(idle)
 
-        if not problems and _is_worker(inventory, scaler):
-            yield Finding.not_applicable(scaler, f"its target is {SINGLE_WORKER}")
-            continue
+    source = scale_to_zero.source_of(scaler)
+    obj = source.read(inventory.indexes) if source else None
+    if source and obj:
+        problems += source.generator.problems(obj)
 
-        least = value_at(scaler, "spec.minReplicas") or 1
-        most = value_at(scaler, "spec.maxReplicas")
-        yield Finding.that(
-            not problems,
-            scaler,
-            "; ".join(problem.observation for problem in problems) or f"{least} to {most} replicas",
-            rule="an autoscaler has a target, a minimum of 2, a maximum above it, and requests to measure against",
-            remedy="; ".join(
-                remedies.for_autoscaler(scaler, problem.remedy) for problem in problems
-            ),
-            related=[workload] if (workload := _workload(inventory, scaler)) else [],
-            field=problems[0].field if problems else "",
-            code=code_of("autoscaler", (problem.code for problem in problems)),
-        )
+    if not problems:
+        reason = scale_to_zero.unread_minimum(inventory.indexes, scaler)
+        if reason:
+            return Finding.inconclusive(scaler, reason)
+        if _is_worker(inventory, scaler):
+            return Finding.not_applicable(scaler, f"its target is {SINGLE_WORKER}")
+
+    least = value_at(scaler, "spec.minReplicas") or 1
+    most = value_at(scaler, "spec.maxReplicas")
+    observation = "; ".join(problem.seen for problem in problems) or f"{least} to {most} replicas"
+    steps = [remedies.for_autoscaler(scaler, problem.remedy) for problem in problems]
+    workload = _workload(inventory, scaler)
+    return Finding.that(
+        not problems,
+        scaler,
+        observation,
+        rule="an autoscaler has a target, a minimum of 2, a maximum above it, and requests to measure against",
+        remedy="; ".join(steps),
+        related=[workload] if workload else [],
+        field=problems[0].location.field if problems else "",
+        code=code_of("autoscaler", [problem.code for problem in problems]),
+    )
+
+
+def _shared_target_problems(scaler: Object, competing: list[str]) -> Iterator[Finding]:
+    # The linter empties the target of an autoscaler whose workload may be in other manifests.
+    if len(competing) < 2 or not all(_target(scaler)):
+        return
+
+    observation = (
+        f"the autoscalers {', '.join(competing)} have the same target, so none of them scales it"
+    )
+    remedy = "keep one autoscaler, with all metrics in spec.metrics"
+    source = scale_to_zero.source_of(scaler)
+    if source:
+        remedy = source.generator.shared_target_remedy
+
+    yield Finding.failed(
+        scaler, observation, code="shared-target", remedy=remedy, field="spec.scaleTargetRef"
+    )
 
 
 def _target(scaler: Object) -> tuple[str, ...]:
@@ -152,21 +172,22 @@ IDLE = {
 """The conditions that an autoscaler needs, each with the meaning of the status False and the remedy."""
 
 
-def _idle(scaler: Object, *, real: bool) -> tuple[AutoscalerProblem, str] | None:
-    """Returns the condition that stops an autoscaler, and its time. None if it works or its target is scaled to 0."""
+def _failed_condition(scaler: Object, *, real: bool) -> Object | None:
+    """Returns the condition that stops an autoscaler. None if it works or its target is scaled to 0."""
     required = IDLE.keys() if real else IDLE.keys() - {"ScalingActive"}
-    for condition in (scaler.get("status") or {}).get("conditions") or []:
+    conditions: list[Object] = (scaler.get("status") or {}).get("conditions") or []
+    for condition in conditions:
         is_false = condition["type"] in required and condition["status"] == "False"
         if is_false and condition.get("reason") != "ScalingDisabled":
-            effect, remedy = IDLE[condition["type"]]
-            observation = (
-                f"{effect}: {condition.get('reason')}: {redact_text(condition.get('message'))}"
-            )
-            code = "not-able-to-scale" if condition["type"] == "AbleToScale" else "scaling-inactive"
-            return AutoscalerProblem(code, observation, remedy, "spec"), condition[
-                "lastTransitionTime"
-            ]
+            return condition
     return None
+
+
+def _condition_problem(scaler: Object, condition: Object) -> Finding:
+    effect, remedy = IDLE[condition["type"]]
+    observation = f"{effect}: {condition.get('reason')}: {redact_text(condition.get('message'))}"
+    code = "not-able-to-scale" if condition["type"] == "AbleToScale" else "scaling-inactive"
+    return Finding.failed(scaler, observation, code=code, remedy=remedy, field="spec")
 
 
 def _workload(inventory: Inventory, scaler: Object) -> Workload | None:
@@ -180,74 +201,118 @@ def _is_worker(inventory: Inventory, scaler: Object) -> bool:
     return workload is not None and inventory.redundancy_exemption(workload) == SINGLE_WORKER
 
 
-def _range_problems(inventory: Inventory, scaler: Object) -> Iterator[AutoscalerProblem]:
+def _range_problems(inventory: Inventory, scaler: Object) -> Iterator[Finding]:
     spec = scaler.get("spec") or {}
     least = int(spec.get("minReplicas") or 1)
     most = int(spec.get("maxReplicas") or 1)
     to_zero = scale_to_zero.reaches_zero(inventory.indexes, scaler)
     unknown = scale_to_zero.unread_minimum(inventory.indexes, scaler)
-    choices = shared_claims.decision(workload) if (workload := _workload(inventory, scaler)) else ""
-    if least < 2 and not (to_zero or unknown or _is_worker(inventory, scaler)):
-        observation = f"minReplicas {least}: only one replica is left at low load"
-        remedy = choices or "set spec.minReplicas: 2 or more"
-        yield AutoscalerProblem("min-replicas-too-low", observation, remedy, "spec.minReplicas")
+    if to_zero or unknown:
+        return
 
-    if most <= least and not (to_zero or unknown):
-        observation = f"minReplicas {least}, maxReplicas {most}: it cannot scale up"
-        remedy = (
-            "delete the autoscaler" if choices else "set spec.maxReplicas above spec.minReplicas"
+    # A workload whose replicas would share a claim needs a decision, not more replicas.
+    workload = _workload(inventory, scaler)
+    choices = shared_claims.decision(workload) if workload else ""
+
+    if least < 2 and not _is_worker(inventory, scaler):
+        yield Finding.failed(
+            scaler,
+            f"minReplicas {least}: only one replica is left at low load",
+            code="min-replicas-too-low",
+            remedy=choices or "set spec.minReplicas: 2 or more",
+            field="spec.minReplicas",
         )
-        yield AutoscalerProblem("no-scaling-range", observation, remedy, "spec.maxReplicas")
+
+    if most <= least:
+        remedy = "set spec.maxReplicas above spec.minReplicas"
+        if choices:
+            remedy = "delete the autoscaler"
+        yield Finding.failed(
+            scaler,
+            f"minReplicas {least}, maxReplicas {most}: it cannot scale up",
+            code="no-scaling-range",
+            remedy=remedy,
+            field="spec.maxReplicas",
+        )
 
 
-def _target_problems(inventory: Inventory, scaler: Object) -> Iterator[AutoscalerProblem]:
-    (_, kind, target), workload = _target(scaler), _workload(inventory, scaler)
+def _target_problems(inventory: Inventory, scaler: Object) -> Iterator[Finding]:
+    workload = _workload(inventory, scaler)
     if workload is None:
-        user = inventory.indexes.template_users.get(
-            f"{kind} {scaler['metadata'].get('namespace', '')}/{target}"
-        )
-        if user:
-            observation = f"its target {kind} {target} only holds the template of {user}"
-            api_version = (
-                custom.api_version
-                if (custom := custom_kinds.of(user))
-                else user.obj.get("apiVersion")
-            )
-            remedy = f"name {user.kind} {user.name} ({api_version}) in spec.scaleTargetRef"
-            yield AutoscalerProblem(
-                "target-is-workload-ref", observation, remedy, "spec.scaleTargetRef"
-            )
-        elif kind in {"Deployment", "StatefulSet"}:
-            observation = f"its target {kind} {target} does not exist"
-            remedy = "name an existing workload in spec.scaleTargetRef"
-            yield AutoscalerProblem(
-                "missing-target", observation, remedy, "spec.scaleTargetRef.name"
-            )
+        yield from _missing_target_problems(inventory, scaler)
         return
 
     if not workload.replicas and not scale_to_zero.intended(inventory.indexes, workload):
-        observation = f"{workload} is scaled to 0, and an autoscaler does not act on a target at 0"
-        remedy = f"scale {workload} to 1 or more and remove its replica count from its manifest"
-        remedy += "; or delete the autoscaler"
-        yield AutoscalerProblem("target-scaled-to-zero", observation, remedy, "spec.scaleTargetRef")
+        yield Finding.failed(
+            scaler,
+            f"{workload} is scaled to 0, and an autoscaler does not act on a target at 0",
+            code="target-scaled-to-zero",
+            remedy=f"scale {workload} to 1 or more and remove its replica count from its manifest; "
+            "or delete the autoscaler",
+            field="spec.scaleTargetRef",
+        )
 
+    yield from _metric_problems(inventory, scaler, workload)
+
+
+def _missing_target_problems(inventory: Inventory, scaler: Object) -> Iterator[Finding]:
+    namespace, kind, name = _target(scaler)
+    user = inventory.indexes.template_users.get(f"{kind} {namespace}/{name}")
+    if user:
+        custom = custom_kinds.of(user)
+        api_version = custom.api_version if custom else user.obj.get("apiVersion")
+        yield Finding.failed(
+            scaler,
+            f"its target {kind} {name} only holds the template of {user}",
+            code="target-is-workload-ref",
+            remedy=f"name {user.kind} {user.name} ({api_version}) in spec.scaleTargetRef",
+            field="spec.scaleTargetRef",
+        )
+    elif kind in {"Deployment", "StatefulSet"}:  # an object of another kind may not have been read
+        yield Finding.failed(
+            scaler,
+            f"its target {kind} {name} does not exist",
+            code="missing-target",
+            remedy="name an existing workload in spec.scaleTargetRef",
+            field="spec.scaleTargetRef.name",
+        )
+
+
+def _metric_problems(inventory: Inventory, scaler: Object, workload: Workload) -> Iterator[Finding]:
     running = {container.get("name") for container in _containers(inventory, workload)}
-    for name, container in sorted(_measured(scaler.get("spec") or {})):
+    for resource, container in sorted(_measured(scaler.get("spec") or {})):
         if container and container not in running:
+            # Only a pod shows whether the proxy of a mesh is injected.
             if container not in injectors.proxy_names() or inventory.pods_of(workload):
-                observation = f"it scales by container {container}, which {workload} does not have"
-                remedy = "name one of its containers in containerResource.container"
-                yield AutoscalerProblem("missing-container", observation, remedy, "spec.metrics")
-        elif bare := _without_request(inventory, workload, name, container):
-            observation = (
-                f"it scales by {name} utilisation, and container {', '.join(bare)} requests none"
-            )
-            remedy = f"set spec.template.spec.containers[].resources.requests.{name} of {workload}"
-            if {c.get("name") for c in long_running(workload.pod)}.isdisjoint(bare):
-                remedy = f"set the {name} request in the configuration of the webhook that injects {', '.join(bare)}"
+                yield Finding.failed(
+                    scaler,
+                    f"it scales by container {container}, which {workload} does not have",
+                    code="missing-container",
+                    remedy="name one of its containers in containerResource.container",
+                    field="spec.metrics",
+                )
+            continue
 
-            remedy = remedies.for_workload(workload, remedy)
-            yield AutoscalerProblem("missing-request", observation, remedy, "spec.metrics")
+        lacking = _without_request(inventory, workload, resource, container)
+        if not lacking:
+            continue
+
+        names = ", ".join(lacking)
+        declared = {c.get("name") for c in long_running(workload.pod)}
+        if declared.isdisjoint(lacking):
+            remedy = f"set the {resource} request in the configuration of the webhook that injects {names}"
+        else:
+            remedy = (
+                f"set spec.template.spec.containers[].resources.requests.{resource} of {workload}"
+            )
+
+        yield Finding.failed(
+            scaler,
+            f"it scales by {resource} utilisation, and container {names} requests none",
+            code="missing-request",
+            remedy=remedies.for_workload(workload, remedy),
+            field="spec.metrics",
+        )
 
 
 def _containers(inventory: Inventory, workload: Workload) -> list[Object]:

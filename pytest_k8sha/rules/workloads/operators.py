@@ -4,24 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads.objects import Object, group_of, value_at
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.workloads.custom_kinds import WorkloadKind
     from pytest_k8sha.rules.workloads.indexes import Indexes
     from pytest_k8sha.rules.workloads.workload import Workload
-
-
-class AutoscalerProblem(NamedTuple):
-    """One reason why an autoscaler fails its check. ``field`` is the path of the cause in its manifest."""
-
-    code: str
-    observation: str
-    remedy: str
-    field: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,8 +29,9 @@ class AutoscalerGenerator:
     fields: Mapping[str, str]
     """The path in the custom resource for each field of an autoscaler. The one for ``spec.minReplicas`` is required,
     and its value defaults to 0."""
-    problems: Callable[[Object], Iterable[AutoscalerProblem]]
-    """Returns the problems of a custom resource that the status of its autoscaler does not show."""
+    problems: Callable[[Object], Iterable[Finding]]
+    """Returns a failed finding for each problem of a custom resource that the status of its autoscaler does not show.
+    Their observations, codes and remedies are combined into the finding of the autoscaler."""
     shared_target_remedy: str
     """The remedy if another autoscaler has the same target."""
 

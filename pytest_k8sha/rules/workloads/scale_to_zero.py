@@ -9,7 +9,6 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.objects import Object, annotations_of, value_at
 from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, WorkloadScaler
-from pytest_k8sha.rules.workloads.operators import AutoscalerProblem as AutoscalerProblem
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.indexes import Indexes

@@ -5,8 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import WorkloadOperator, labels_of, owner_of, redact_text, value_at
-from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator, AutoscalerProblem
+from pytest_k8sha.extension import (
+    Finding,
+    WorkloadOperator,
+    labels_of,
+    owner_of,
+    redact_text,
+    value_at,
+)
+from pytest_k8sha.rules.workloads.operators import AutoscalerGenerator
 from pytest_k8sha.rules.workloads.scale_to_zero import source_of
 
 if TYPE_CHECKING:
@@ -36,13 +43,15 @@ def scaled_object(indexes: Indexes, scaler: Object) -> Object | None:
     return None
 
 
-def _problems(obj: Object) -> Iterator[AutoscalerProblem]:
+def _problems(obj: Object) -> Iterator[Finding]:
     """KEDA itself scales between 0 and 1, so the autoscaler's conditions do not show that this has stopped."""
     for condition in value_at(obj, "status.conditions") or []:
         if (condition.get("type"), condition.get("status")) == ("Ready", "False"):
             message = f"ScaledObject {obj['metadata']['name']} is not ready: {redact_text(condition.get('message'))}"
             remedy = "correct its spec.triggers or their credentials"
-            yield AutoscalerProblem("scaled-object-not-ready", message, remedy, "spec")
+            yield Finding.failed(
+                obj, message, code="scaled-object-not-ready", remedy=remedy, field="spec"
+            )
 
 
 KEDA = AutoscalerGenerator(

@@ -14,17 +14,15 @@ from pytest_k8sha.clusters.kube.objects import group_of, labels_of, name_of, val
 from pytest_k8sha.clusters.providers.twin import redaction
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS
 from pytest_k8sha.core.errors import ApiError, KindNotServed
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
 from pytest_k8sha.rules.workloads.admission_requests import Request
 from pytest_k8sha.whatif.change import merging, recreation
 from pytest_k8sha.whatif.change.effects import (
     SERVED_ELSEWHERE,
-    Effect,
     harmful,
     of_object,
-    skipped,
-    unknown,
 )
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -82,7 +80,7 @@ class Applier:
     with_extra_fields: list[Key] = field(default_factory=list)
     """The objects with fields that either the change removes or another writer added."""
 
-    def apply(self, manifest: Object, base: Object | None) -> Iterator[Effect]:
+    def apply(self, manifest: Object, base: Object | None) -> Iterator[Finding]:
         key = Key.of(manifest)
         try:
             kind = self.client.discovery.find(manifest["apiVersion"], key.kind)
@@ -103,7 +101,11 @@ class Applier:
         if kind.qualified in self.source.unread:
             if manifest != base:
                 text = f"it was not applied, because {kind.qualified} could not be read"
-                yield skipped(key, text) if key[:2] in DATA else unknown(key, text)
+                yield (
+                    Finding.skipped(key, text)
+                    if key[:2] in DATA
+                    else Finding.inconclusive(key, text)
+                )
             return
 
         try:
@@ -112,7 +114,7 @@ class Applier:
                 write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT
             )
         except _Skipped:
-            yield skipped(
+            yield Finding.skipped(
                 key, "it is not updated, because an annotation tells its deployment tool to skip it"
             )
             return
@@ -136,7 +138,7 @@ class Applier:
                     lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT
                 )
 
-    def change(self, change: Change) -> Iterator[Effect]:
+    def change(self, change: Change) -> Iterator[Finding]:
         """Makes one change of a fix. Yields only failed and inconclusive effects."""
         key = Key.of_change(change)
         try:
@@ -154,7 +156,7 @@ class Applier:
                 or error.status not in {400, 403, 422}
                 or key in self.changed
             ):
-                yield unknown(key, f"it could not be changed on the copy: {error}")
+                yield Finding.inconclusive(key, f"it could not be changed on the copy: {error}")
             else:
                 yield harmful(
                     key, f"the API server rejects the change: {error.message}", "rejected"
@@ -303,10 +305,10 @@ class Applier:
             version["name"] for version in crd["spec"]["versions"] if version.get("served")
         }
 
-    def _webhook_effects(self, kind: Kind, obj: Object, verb: str) -> Iterator[Effect]:
+    def _webhook_effects(self, kind: Kind, obj: Object, verb: str) -> Iterator[Finding]:
         names = ", ".join(self._webhooks(kind, obj, verb))
         if names:
-            yield unknown(
+            yield Finding.inconclusive(
                 Key.of(obj), f"webhooks that do not run on the copy may reject or alter it: {names}"
             )
 

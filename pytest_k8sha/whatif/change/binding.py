@@ -18,35 +18,50 @@ _VOLUMES = "/api/v1/persistentvolumes"
 
 def bind(client: Client, claim: Object) -> None:
     """Binds a new claim if it can be bound now. A new volume is tied to the zone of its first pod."""
-    key = Key.of(claim)
-    spec = claim["spec"]
-    classes = client.resource("storage.k8s.io/v1", "StorageClass").list()
-    storage_class = next(
-        (obj for obj in classes if name_of(obj) == spec.get("storageClassName")), {}
-    )
-    is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
-    node = annotations_of(claim).get("volume.kubernetes.io/selected-node", "")
-    volumes = client.resource("v1", "PersistentVolume").list()
-    volume = next((volume for volume in volumes if _is_reserved(volume, claim)), None)
-    if not (volume or spec.get("volumeName")):
-        driver = storage_class.get("provisioner", "").replace("kubernetes.io/no-provisioner", "")
-        if driver and (node or is_immediate):
-            volume = _provision(client, claim, driver, node)
-        elif is_immediate:
-            free = (volume for volume in volumes if not volume["spec"].get("claimRef"))
-            class_name = spec.get("storageClassName", "")
-            volume = next(
-                (v for v in free if v["spec"].get("storageClassName", "") == class_name), None
-            )
+    volume = _volume_for(client, claim)
+    if not volume:
+        return
 
-    if volume:
-        patch = partial(client.request, "PATCH")
-        reference = {name: claim["metadata"][name] for name in ("namespace", "name", "uid")}
-        patch(f"{_VOLUMES}/{name_of(volume)}", body={"spec": {"claimRef": reference}})
-        path = f"/api/v1/namespaces/{key.namespace}/persistentvolumeclaims/{key.name}"
-        metadata = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
-        patch(path, body={"metadata": metadata, "spec": {"volumeName": name_of(volume)}})
-        patch(f"{path}/status", body={"status": {"phase": "Bound"}})
+    patch = partial(client.request, "PATCH")
+    reference = {name: claim["metadata"][name] for name in ("namespace", "name", "uid")}
+    patch(f"{_VOLUMES}/{name_of(volume)}", body={"spec": {"claimRef": reference}})
+
+    key = Key.of(claim)
+    path = f"/api/v1/namespaces/{key.namespace}/persistentvolumeclaims/{key.name}"
+    metadata = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    patch(path, body={"metadata": metadata, "spec": {"volumeName": name_of(volume)}})
+    patch(f"{path}/status", body={"status": {"phase": "Bound"}})
+
+
+def _volume_for(client: Client, claim: Object) -> Object | None:
+    """Returns the volume that is reserved for a claim, a new one, or a free one of its class."""
+    spec = claim["spec"]
+    classes = {
+        name_of(obj): obj for obj in client.resource("storage.k8s.io/v1", "StorageClass").list()
+    }
+    volumes = client.resource("v1", "PersistentVolume").list()
+    for volume in volumes:
+        if _is_reserved(volume, claim):
+            return volume
+    if spec.get("volumeName"):
+        return None
+
+    storage_class = classes.get(spec.get("storageClassName"), {})
+    is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
+    driver = storage_class.get("provisioner", "").replace("kubernetes.io/no-provisioner", "")
+    # With WaitForFirstConsumer, the scheduler sets this annotation once it has chosen a node.
+    node = annotations_of(claim).get("volume.kubernetes.io/selected-node", "")
+    if driver and (node or is_immediate):
+        return _provision(client, claim, driver, node)
+    if not is_immediate:
+        return None
+
+    class_name = spec.get("storageClassName", "")
+    for volume in volumes:
+        is_free = not volume["spec"].get("claimRef")
+        if is_free and volume["spec"].get("storageClassName", "") == class_name:
+            return volume
+    return None
 
 
 def _is_reserved(volume: Object, claim: Object) -> bool:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
 from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
@@ -19,10 +20,11 @@ from pytest_k8sha.rules.tenancy.network.evaluate import lets, selects, without_b
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
 from pytest_k8sha.rules.workloads.namespaces import is_system
-from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
+from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 _DNS = PortRange("UDP", 53, 53)
@@ -40,17 +42,14 @@ class _Network:
 
         self.pods: dict[str, Pod] = {}
         self.ports: dict[str, frozenset[tuple[str, int]]] = {}
+        """The ports that each workload declares. Only the workloads that run in this state have an entry."""
         for workload, replicas in state.replicas.items():
-            pods = (replica.pod for replica in replicas)
-            running = [
-                pod
-                for pod in pods
-                if value_at(pod, "status.podIP") and not pod["spec"].get("hostNetwork")
-            ]
-            if running and (namespace := self.namespaces.get(replicas[0].namespace)):
-                self.pods[workload] = replace(
-                    Pod.of(running[0], namespace), name=workload, node="", ips=()
-                )
+            running = [replica.pod for replica in replicas if _is_on_pod_network(replica.pod)]
+            namespace = self.namespaces.get(replicas[0].namespace)
+            if running and namespace:
+                # Without the name, node and addresses, which every rollout changes.
+                pod = Pod.of(running[0], namespace)
+                self.pods[workload] = replace(pod, name=workload, node="", ips=())
                 self.ports[workload] = declared_ports(running[0])
 
     def selecting(self, pod: Pod, direction: Direction) -> list[Policy]:
@@ -61,9 +60,10 @@ class _Network:
         ]
 
     def between(self, source: str, target: str) -> list[Policy]:
-        return self.selecting(self.pods[source], "Egress") + self.selecting(
-            self.pods[target], "Ingress"
-        )
+        """Returns the policies that apply to a connection between two workloads."""
+        egress = self.selecting(self.pods[source], "Egress")
+        ingress = self.selecting(self.pods[target], "Ingress")
+        return egress + ingress
 
     def view(self, workload: str, directions: Iterable[Direction] = DIRECTIONS) -> object:
         """All that decides the connections at this end."""
@@ -90,18 +90,15 @@ class _Network:
         )
 
     def boundaries(self, source: str, target: str) -> Iterator[PortRange]:
-        yield from (
-            PortRange(protocol, number, number) for protocol, number in self.ports.get(target, ())
-        )
-        rules = (
-            rule
-            for policy in self.between(source, target)
-            for side in DIRECTIONS
-            for rule in policy.rules(side)
-        )
-        for entry in (entry for rule in rules for entry in rule.ports):
-            if isinstance(entry.port, int):
-                yield PortRange(entry.protocol, entry.port, entry.end_port or entry.port)
+        """Yields the ports that the target declares or a policy names. Between them, the answer cannot change."""
+        for protocol, number in self.ports.get(target, ()):
+            yield PortRange(protocol, number, number)
+
+        for policy, direction in product(self.between(source, target), DIRECTIONS):
+            for rule in policy.rules(direction):
+                for entry in rule.ports:
+                    if isinstance(entry.port, int):
+                        yield PortRange(entry.protocol, entry.port, entry.end_port or entry.port)
 
     def allowed(self, source: str, target: str, ports: Iterable[PortRange]) -> set[PortRange]:
         policies = self.between(source, target)
@@ -113,141 +110,172 @@ class _Network:
         }
 
     def external(self, workload: str, direction: Direction) -> set[str]:
-        """The rules that can match addresses outside the cluster, as texts; ``*`` if all are allowed."""
+        """Returns a text for each IP block and port that is allowed outside the cluster; ``*`` if all are."""
         policies = self.selecting(self.pods[workload], direction)
-        rules = [rule for policy in policies for rule in policy.rules(direction)]
-        if not policies or any(not (rule.peers or rule.ports) for rule in rules):
+        if not policies:
             return {"*"}
-        return {
-            repr((block, port))
-            for rule in rules
-            for block in (
-                [repr(peer.ip_block) for peer in rule.peers if peer.ip_block]
-                if rule.peers
-                else [""]
-            )
-            for port in list(map(repr, rule.ports)) or [""]
-        }
+
+        allowed: set[str] = set()
+        for policy in policies:
+            for rule in policy.rules(direction):
+                if not rule.peers and not rule.ports:
+                    return {"*"}
+
+                # An empty text stands for all addresses, or for all ports.
+                blocks = [repr(peer.ip_block) for peer in rule.peers if peer.ip_block]
+                if not rule.peers:
+                    blocks = [""]
+                ports = [repr(port) for port in rule.ports] or [""]
+                allowed.update(repr(pair) for pair in product(blocks, ports))
+        return allowed
 
 
-def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Effect]:
-    """One effect for each pair of namespaces and outcome: first for DNS, then within a namespace, then the others.
-    ``teams`` has the team of each namespace."""
+def _is_on_pod_network(pod: Object) -> bool:
+    return bool(value_at(pod, "status.podIP")) and not pod["spec"].get("hostNetwork")
+
+
+def effects(rehearsal: Rehearsal, teams: Mapping[str, str]) -> Iterator[Finding]:
+    """Yields the connections that a change opens or closes. ``teams`` has the team of each namespace."""
     rehearsal.require("networkpolicies.networking.k8s.io")
     for key in sorted({*map(Key.of, rehearsal.custom_resources), *rehearsal.pruning.deleted}):
-        addons = (
-            addon
-            for addon in NETWORK_ADDONS
-            if key.group in {addon.group, addon.aggregated_group} - {""}
-        )
-        if any(key.kind in addon.kinds for addon in addons):
-            yield unknown(
-                key, "changes to the policies of network plugins and meshes are not evaluated"
-            )
+        if _is_add_on_policy(key):
+            reason = "changes to the policies of network plugins and meshes are not evaluated"
+            yield Finding.inconclusive(key, reason)
 
     before = _Network(rehearsal.before)
     after = _Network(rehearsal.after)
-    for name, pod in after.pods.items():
-        # A new workload is compared with the same pod under the earlier policies.
-        namespace = before.namespaces.get(pod.namespace.name, Namespace(pod.namespace.name))
-        after.pods[name] = pod.at(
-            before.pods.setdefault(name, replace(pod, namespace=namespace)).ip
-        )
+    _align_pods(before, after)
 
     affected = sorted(name for name in after.pods if before.view(name) != after.view(name))
-    pairs = {pair for a in affected for b in after.pods if a != b for pair in ((a, b), (b, a))}
+    yield from _changed_connections(before, after, affected, teams)
+
+    for name in affected:
+        if name not in before.ports:  # a new workload loses nothing
+            continue
+
+        for direction in DIRECTIONS:
+            allowed = after.external(name, direction)
+            if allowed != {"*"} and before.external(name, direction) - allowed:
+                text = (
+                    f"its {direction.lower()} rules may now block addresses outside the pod network"
+                )
+                yield Finding.inconclusive(name, text)
+
+
+def _is_add_on_policy(key: Key) -> bool:
+    for addon in NETWORK_ADDONS:
+        groups = {addon.group, addon.aggregated_group} - {""}
+        if key.group in groups and key.kind in addon.kinds:
+            return True
+    return False
+
+
+def _align_pods(before: _Network, after: _Network) -> None:
+    """Gives each workload its earlier address, so that a rollout alone changes no connection.
+
+    A new workload is added to ``before``, and so compared with the same pod under the earlier policies.
+    """
+    for name, pod in after.pods.items():
+        namespace = before.namespaces.get(pod.namespace.name, Namespace(pod.namespace.name))
+        earlier = before.pods.setdefault(name, replace(pod, namespace=namespace))
+        after.pods[name] = pod.at(earlier.ip)
+
+
+def _changed_connections(
+    before: _Network, after: _Network, affected: list[str], teams: Mapping[str, str]
+) -> Iterator[Finding]:
+    """Yields one finding for each pair of namespaces and outcome: first DNS, then within a namespace, then the rest."""
+    pairs = set()
+    for one, other in product(affected, after.pods):
+        if one != other:
+            pairs.update([(one, other), (other, one)])
+
     changes = []
     for source, target in sorted(pairs):
-        for effect, ports in _compare(before, after, source, target, teams):
-            is_dns = _DNS in ports and _DNS[:2] in after.ports[target]
-            example = f"{'DNS: ' if is_dns else ''}{source} to {target} on {port_ranges.in_words(sorted(ports))}"
+        for finding, ports in _compare(before, after, source, target, teams):
+            is_dns = _DNS in ports and (_DNS.protocol, _DNS.start) in after.ports[target]
             is_within = after.pods[source].namespace == after.pods[target].namespace
-            changes.append(((not is_dns, not is_within), effect, example))
+            prefix = "DNS: " if is_dns else ""
+            example = f"{prefix}{source} to {target} on {port_ranges.in_words(sorted(ports))}"
+            changes.append(((not is_dns, not is_within), finding, example))
 
-    groups = grouped(
-        (effect, example) for _, effect, example in sorted(changes, key=lambda change: change[0])
-    )
-    for effect, examples in groups.items():
-        rest = f", and {len(examples) - 1} more" if examples[1:] else ""
-        yield effect._replace(text=f"{effect.text} ({examples[0]}{rest})")
-
-    for name in filter(before.ports.__contains__, affected):
-        for direction in DIRECTIONS:
-            rules = after.external(name, direction)
-            if rules != {"*"} and before.external(name, direction) - rules:
-                yield unknown(
-                    name,
-                    f"its {direction.lower()} rules may now block addresses outside the pod network",
-                )
+    changes.sort(key=lambda change: change[0])
+    groups = grouped((finding, example) for _, finding, example in changes)
+    for finding, examples in groups.items():
+        rest = f", and {len(examples) - 1} more" if len(examples) > 1 else ""
+        yield replace(finding, seen=f"{finding.seen} ({examples[0]}{rest})")
 
 
 def _compare(
     before: _Network, after: _Network, source: str, target: str, teams: Mapping[str, str]
-) -> Iterator[tuple[Effect, set[PortRange]]]:
-    ports = port_ranges.ranges(
-        [*before.boundaries(source, target), *after.boundaries(source, target)]
-    )
+) -> Iterator[tuple[Finding, set[PortRange]]]:
+    """Yields a finding for the ports that open from one workload to another, and one for those that close."""
+    boundaries = [*before.boundaries(source, target), *after.boundaries(source, target)]
+    ports = port_ranges.ranges(boundaries)
     old = before.allowed(source, target, ports)
     new = after.allowed(source, target, ports)
     if old == new:
         return
 
     ends = after.pods[source], after.pods[target]
-    origin, destination = (pod.namespace.name for pod in ends)
-    owners = _team(origin, teams), _team(destination, teams)
-    subject = Subject(ObjectRef.for_namespace(destination))
-    is_foreign = len({*owners} - {PLATFORM}) == 2
-    client, server = owners if is_foreign else (f"namespace {origin}", f"namespace {destination}")
-    changed = (
-        origin
-        if before.view(target, ["Ingress"]) == after.view(target, ["Ingress"])
-        else destination
-    )
+    origin = after.pods[source].namespace.name
+    destination = after.pods[target].namespace.name
+    subject = ObjectRef.for_namespace(destination)
+    is_within = origin == destination
 
-    def failure(text: str, code: str, *, allowed: bool) -> Effect:
+    client = _team(origin, teams)
+    server = _team(destination, teams)
+    is_between_teams = len({client, server} - {PLATFORM}) == 2
+    if not is_between_teams:
+        client = f"namespace {origin}"
+        server = f"namespace {destination}"
+
+    # The finding goes to the team of the end that has changed.
+    is_target_unchanged = before.view(target, ["Ingress"]) == after.view(target, ["Ingress"])
+    changed_namespace = origin if is_target_unchanged else destination
+
+    def failure(text: str, code: str, *, allowed: bool) -> Finding:
         names = unevaluated.names(after.rules.overruling(*ends, allowed=allowed))
-        effect = harmful(
-            subject, text, f"{code}:{origin}", unless=names and f"{names} may overrule that"
-        )
-        return effect._replace(namespace=changed)
+        unless = f"{names} may overrule that" if names else ""
+        finding = harmful(subject, text, f"{code}:{origin}", unless=unless)
+        return replace(finding, namespace=changed_namespace)
 
-    if new - old:
-        text = (
-            "a connection within it is now allowed"
-            if origin == destination
-            else f"{client} now reaches {server}"
-        )
-        yield (
-            failure(text, "newly-reachable", allowed=True) if is_foreign else Effect(subject, text),
-            new - old,
-        )
-    if not {source, target} <= before.ports.keys():
-        return
+    opened = new - old
+    if opened:
+        text = f"{client} now reaches {server}"
+        if is_within:
+            text = "a connection within it is now allowed"
+
+        if is_between_teams:
+            yield failure(text, "newly-reachable", allowed=True), opened
+        else:
+            yield Finding.passed(subject, text), opened
+
+    if source not in before.ports or target not in before.ports:
+        return  # a new workload had no connections
 
     declared = after.ports[target]
     lost = {port for port in old - new if not declared or (port.protocol, port.start) in declared}
-    if lost:
-        is_within = origin == destination
-        text = (
-            "a connection within it is now blocked"
-            if is_within
-            else f"{client} no longer reaches {server}"
-        )
+    if not lost:
+        return
+
+    text = f"{client} no longer reaches {server}"
+    if is_within:
+        text = "a connection within it is now blocked"
+
+    # A rule that admits every source does not show that another team needs the connection.
+    if is_between_teams:
+        was_admitted = any(before.is_named(source, target, port) for port in lost)
+    else:
         was_admitted = bool(before.selecting(before.pods[target], "Ingress"))
-        # A rule that admits every source does not show that another team needs the connection.
-        if is_foreign:
-            was_admitted = any(before.is_named(source, target, port) for port in lost)
-        if (
-            _DNS in lost
-            or (was_admitted and not old.issuperset(ports))
-            or (not new and (was_admitted or is_within))
-        ):
-            yield failure(text, "connection-lost", allowed=False), lost
-        else:
-            effect = unknown(
-                subject, f"{text}; the copy cannot tell whether the connection is in use"
-            )
-            yield effect._replace(namespace=changed), lost
+
+    were_ports_chosen = was_admitted and not old.issuperset(ports)
+    is_cut_off = not new and (was_admitted or is_within)
+    if _DNS in lost or were_ports_chosen or is_cut_off:
+        yield failure(text, "connection-lost", allowed=False), lost
+    else:
+        text = f"{text}; the copy cannot tell whether the connection is in use"
+        yield Finding.inconclusive(subject, text, namespace=changed_namespace), lost
 
 
 def _team(namespace: str, teams: Mapping[str, str]) -> str:

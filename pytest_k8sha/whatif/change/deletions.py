@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated, owner_of, value_at
-from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.whatif.change.effects import Effect, harmful, of_object, skipped, unknown
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.whatif.change.effects import harmful, of_object
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -31,18 +31,20 @@ _KEEP_OBJECT = (
 )
 
 
-def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
+def effects(rehearsal: Rehearsal) -> Iterator[Finding]:
     rehearsal.require("persistentvolumeclaims", "services")
     before = rehearsal.before
     plan = rehearsal.pruning
-    yield Effect("pruning", f"it covers {plan.scope}")
+    yield Finding.passed("pruning", f"it covers {plan.scope}")
     yield from (
-        Effect(Subject(key), "it is not in the manifests, but is exempt from pruning")
+        Finding.passed(key, "it is not in the manifests, but is exempt from pruning")
         for key in plan.kept
     )
     unread = sorted(before.snapshot.unread)
     if unread:
-        yield skipped("pruning", f"it cannot cover what could not be read: {', '.join(unread)}")
+        yield Finding.skipped(
+            "pruning", f"it cannot cover what could not be read: {', '.join(unread)}"
+        )
 
     for key in plan.deleted:
         is_unread = any(
@@ -50,7 +52,9 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             for name in unread
         )
         if is_unread and key not in before.objects and key.kind not in {"Secret", "ConfigMap"}:
-            yield unknown(key, "it is deleted if it exists; its kind could not be read")
+            yield Finding.inconclusive(
+                key, "it is deleted if it exists; its kind could not be read"
+            )
 
     for key in sorted(before.objects.keys() - rehearsal.after.objects.keys()):
         obj = before.objects[key]
@@ -59,7 +63,7 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
                 yield harmful(key, f"it is deleted{_volume(rehearsal, obj)}", "claim-deleted")
         elif key.kind in _WORKLOADS or (key.kind in {"Pod", "ReplicaSet"} and key in plan.deleted):
             if value_at(obj, "spec.replicas") == 0 or is_terminated(obj):
-                yield Effect(Subject(key), "it is deleted, and has no running pod")
+                yield Finding.passed(key, "it is deleted, and has no running pod")
             else:
                 yield harmful(key, "it is deleted", "deleted")
         elif key.kind in _IMPORTANT and (key.namespace or key in plan.deleted):
@@ -75,14 +79,14 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
     yield from _recreated(rehearsal)
 
 
-def _recreated(rehearsal: Rehearsal) -> Iterator[Effect]:
+def _recreated(rehearsal: Rehearsal) -> Iterator[Finding]:
     for key in sorted(
         rehearsal.recreated & rehearsal.before.objects.keys() & rehearsal.after.objects.keys()
     ):
         obj = rehearsal.before.objects[key]
         loss = _LOST_WITH.get(key.kind, "")
         if key.group in rehearsal.custom_groups:
-            yield unknown(
+            yield Finding.inconclusive(
                 key, "to create it again, it is deleted; its operator may delete its pods and data"
             )
             continue
@@ -93,9 +97,8 @@ def _recreated(rehearsal: Rehearsal) -> Iterator[Effect]:
             loss = ", and all its pods stop at once"
 
         if loss:
-            yield harmful(key, f"to create it again, it is deleted{loss}", "recreated")._replace(
-                remedy=_KEEP_OBJECT
-            )
+            text = f"to create it again, it is deleted{loss}"
+            yield harmful(key, text, "recreated", remedy=_KEEP_OBJECT)
 
 
 def _volume(rehearsal: Rehearsal, claim: Object) -> str:

@@ -1,12 +1,15 @@
-"""The effects of a change, and their findings."""
+"""Creates and records the findings about a change. Each finding describes one effect on one object.
+
+A harmful effect fails, and a harmless one is a passed finding, which the report lists too.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.finding import Finding, Location, Subject, ref_of
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.finding import Finding, ref_of
+from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -20,69 +23,44 @@ _CONTENT_NOT_EVALUATED = frozenset(
 )
 
 
-class Effect(NamedTuple):
-    """``subject`` is a text such as ``Service shop/web``. A failed effect has a ``code``."""
-
-    subject: str
-    text: str
-    verdict: Verdict = Verdict.PASSED
-    code: str = ""
-    namespace: str = ""
-    remedy: str = ""
-    related: tuple[ObjectRef, ...] = ()
-    field: str = ""
-
-    def as_finding(self) -> Finding:
-        return Finding(
-            str(self.subject),
-            self.verdict,
-            self.text,
-            remedy=self.remedy,
-            code=self.code,
-            namespace=self.namespace,
-            object=ref_of(self.subject),
-            related=self.related,
-            location=Location(self.field),
-        )
-
-
-def harmful(subject: object, text: str, code: str, *, unless: str = "", remedy: str = "") -> Effect:
-    """With ``unless``, something that the copy cannot know may prevent the harm."""
+def harmful(
+    subject: object, text: str, code: str, *, unless: str = "", remedy: str = ""
+) -> Finding:
+    """Returns a failed finding, or an inconclusive one if ``unless`` names something that may prevent the harm."""
     if unless:
-        return unknown(subject, f"{text}; {unless}")._replace(remedy=remedy)
+        return Finding.inconclusive(subject, f"{text}; {unless}", remedy=remedy)
+
     ref = ref_of(subject)
-    return Effect(
-        Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "", remedy
-    )
+    namespace = ref.namespace if ref else ""
+    return Finding.failed(subject, text, code=code, namespace=namespace, remedy=remedy)
 
 
-def unknown(subject: object, text: str) -> Effect:
-    return Effect(Subject(subject), text, Verdict.INCONCLUSIVE)
-
-
-def skipped(subject: object, text: str) -> Effect:
-    return Effect(Subject(subject), text, Verdict.NOT_EVALUATED)
-
-
-def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Effect:
+def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Finding:
+    """Returns the finding that an object is created, changed or deleted. It passes if the copy shows what follows."""
     if key.kind in SERVED_ELSEWHERE:
-        return unknown(key, f"it is {verb}, and its server does not run on the copy")
+        return Finding.inconclusive(key, f"it is {verb}, and its server does not run on the copy")
     if key.group in custom_groups:
-        return unknown(key, f"it is {verb}, and its operator does not run on the copy")
+        return Finding.inconclusive(key, f"it is {verb}, and its operator does not run on the copy")
     if key.kind in _CONTENT_NOT_EVALUATED or key.group == "rbac.authorization.k8s.io":
-        return skipped(key, f"it is {verb}; the effect of its content is not evaluated")
+        return Finding.skipped(key, f"it is {verb}; the effect of its content is not evaluated")
 
-    return Effect(Subject(key), f"it is {verb}")
+    return Finding.passed(key, f"it is {verb}")
 
 
-def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
-    """``otherwise`` describes a change without any of these effects."""
-    unique = list(dict.fromkeys(effects))
-    judge.add(effect.as_finding() for effect in unique)
-    if all(effect.verdict is Verdict.NOT_EVALUATED for effect in unique):
+def report(judge: Judge, effects: Iterable[Finding], otherwise: str) -> None:
+    """Records each finding once, and lists them in a table. ``otherwise`` describes a change without any effect."""
+    # Equal findings may still differ in their related objects and their field.
+    distinct: dict[object, Finding] = {}
+    for finding in effects:
+        distinct.setdefault((finding, finding.related, finding.location), finding)
+
+    findings = list(distinct.values())
+    judge.add(findings)
+    if all(finding.verdict is Verdict.NOT_EVALUATED for finding in findings):
         judge.passed("the change", otherwise)
 
     rows = [
-        {"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique
+        {"subject": finding.subject, "effect": finding.seen, "verdict": str(finding.verdict)}
+        for finding in findings
     ]
     judge.table("change effects", rows)

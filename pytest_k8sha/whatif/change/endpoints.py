@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_serving, labels_of
 from pytest_k8sha.clusters.kube.selectors import covers
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
-from pytest_k8sha.whatif.change.effects import Effect, harmful, unknown
+from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 
-def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
+def effects(rehearsal: Rehearsal) -> Iterator[Finding]:
     rehearsal.require("services")
     before = dict(_services(rehearsal.before))
     after = dict(_services(rehearsal.after))
     for key, (spec, pods) in after.items():
         if key not in before:
-            yield Effect(Subject(key), f"it is new, and has {len(pods)} endpoints")
+            yield Finding.passed(key, f"it is new, and has {len(pods)} endpoints")
             continue
 
         old_spec, old_pods = before[key]
         if old_spec.get("selector") and not spec.get("selector"):
-            yield unknown(
+            yield Finding.inconclusive(
                 key, "it no longer has a selector, so Kubernetes does not update its endpoints"
             )
         elif len(pods) != len(old_pods):
             text = f"{len(old_pods)} → {len(pods)} endpoints"
             is_drop = _is_drop(len(old_pods), len(pods))
-            yield harmful(key, text, "endpoints-lost") if is_drop else Effect(Subject(key), text)
+            yield harmful(key, text, "endpoints-lost") if is_drop else Finding.passed(key, text)
 
         if pods and old_pods and not _is_drop(len(old_pods), len(pods)):
             yield from _ports(key, before[key], after[key])
@@ -43,14 +43,14 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
 
 def _ports(
     key: Key, before: tuple[Object, list[Object]], after: tuple[Object, list[Object]]
-) -> Iterator[Effect]:
+) -> Iterator[Finding]:
     ports = {(port["port"], port["protocol"]): port for port in after[0].get("ports") or ()}
     for old in before[0].get("ports") or ():
         number = old["port"]
         count = _declaring(before[1], old)
         new = ports.get((number, old["protocol"]))
         if not new:
-            yield unknown(
+            yield Finding.inconclusive(
                 key, f"port {number} is removed; the copy cannot tell whether clients use it"
             )
             continue
@@ -63,7 +63,9 @@ def _ports(
                 text = f"{count} → {remaining} endpoints on port {number}: pods lack a port named {target}"
                 yield harmful(key, text, f"endpoints-lost:{number}")
         elif not remaining and (count or target != old["targetPort"]):
-            yield unknown(key, f"port {number} leads to port {target}, which no pod declares")
+            yield Finding.inconclusive(
+                key, f"port {number} leads to port {target}, which no pod declares"
+            )
 
 
 def _is_drop(before: int, after: int) -> bool:
@@ -71,32 +73,27 @@ def _is_drop(before: int, after: int) -> bool:
 
 
 def _declaring(pods: Iterable[Object], entry: Object) -> int:
-    return sum(
-        any(
-            entry["targetPort"] in {port.get("name"), port["containerPort"]}
-            for container in containers(pod)
-            for port in container.get("ports") or ()
-        )
-        for pod in pods
-    )
+    """Returns how many of the pods declare the target of a Service's port."""
+    return sum(_has_port(pod, entry["targetPort"]) for pod in pods)
+
+
+def _has_port(pod: Object, name_or_number: str | int) -> bool:
+    for container in containers(pod):
+        for port in container.get("ports") or ():
+            if name_or_number in {port.get("name"), port["containerPort"]}:
+                return True
+    return False
 
 
 def _services(state: State) -> Iterator[tuple[Key, tuple[Object, list[Object]]]]:
-    pods = defaultdict(list)
+    """Yields each Service with its spec and the pods that are its ready endpoints."""
+    serving = defaultdict(list)
     for pod in filter(is_serving, state.snapshot["pods"]):
-        pods[pod["metadata"]["namespace"]].append(pod)
+        serving[pod["metadata"]["namespace"]].append(pod)
 
     for service in state.snapshot["services"]:
         key = Key.of(service)
         spec = service["spec"]
-        yield (
-            key,
-            (
-                spec,
-                [
-                    pod
-                    for pod in pods[key.namespace]
-                    if covers(spec.get("selector"), labels_of(pod))
-                ],
-            ),
-        )
+        selector = spec.get("selector")
+        selected = [pod for pod in serving[key.namespace] if covers(selector, labels_of(pod))]
+        yield key, (spec, selected)

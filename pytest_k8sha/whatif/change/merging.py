@@ -133,23 +133,36 @@ def _presumed(live: Object, desired: Object) -> Object:
 
 
 def _merge(live: Any, previous: Any, desired: Any, name: str = "") -> Any:
+    """Merges three ways: keeps the fields that others added, and removes those that only ``previous`` declared.
+
+    ``name`` is the key under which the three values are.
+    """
     if name in _CONTAINERS and isinstance(desired, list):
-        current, old, new = (
-            {value_at(c, "name"): c for c in items or ()} for items in (live, previous, desired)
-        )
-        return list(_merge(current, old, new).values())
-    if not (isinstance(live, dict) and isinstance(desired, dict)) or (name in _UNIONS and desired):
+        merged = _merge(_by_name(live), _by_name(previous), _by_name(desired))
+        return list(merged.values())
+    if not (isinstance(live, dict) and isinstance(desired, dict)):
+        return desired
+    if name in _UNIONS and desired:
         return desired
 
-    previous = previous if isinstance(previous, dict) else {}
-    result = {
-        key: _merge(live.get(key), previous.get(key), value, key)
-        for key, value in desired.items()
-        if value is not None
-    }
+    if not isinstance(previous, dict):
+        previous = {}
+
+    result = {}
+    for key, value in desired.items():
+        if value is not None:
+            result[key] = _merge(live.get(key), previous.get(key), value, key)
+
     for key, value in live.items():
-        if key not in result and previous.get(key) is None:
+        if key in result:
+            continue
+        if previous.get(key) is None:
             result[key] = value
-        elif key not in result and name == "metadata" and isinstance(value, dict):
+        elif name == "metadata" and isinstance(value, dict):
+            # The manifest drops all its labels or annotations, but those of others stay.
             result[key] = _merge(value, previous[key], {})
     return result
+
+
+def _by_name(containers: Any) -> dict[Any, Any]:
+    return {value_at(container, "name"): container for container in containers or ()}

@@ -13,22 +13,22 @@ from typing import TYPE_CHECKING, TypeVar
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.controllers import WORKLOADS
 from pytest_k8sha.clusters.providers.twin.definitions import with_schemas
-from pytest_k8sha.core.finding import ref_of
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import scenarios, sweep
 from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import endpoints, rehearsal, resilience, rollouts, settling
 from pytest_k8sha.whatif.change.applying import Applier
-from pytest_k8sha.whatif.change.effects import Effect, harmful
+from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key, schema_groups
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.fix import Change, Fix
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.whatif.outcomes import Outcome
+    from pytest_k8sha.whatif.outcomes import ScenarioOutcome
     from pytest_k8sha.whatif.replicas import Source
 
 T = TypeVar("T")
@@ -46,15 +46,15 @@ class Trial:
     objects: frozenset[str] = frozenset()
     placing_fixes: int = 0
     """How many of the fixes that it combines place pods."""
-    effects: list[Effect] = field(default_factory=list)
+    effects: list[Finding] = field(default_factory=list)
     """The failed and inconclusive effects that it causes."""
-    shared_effects: list[Effect] = field(default_factory=list)
+    shared_effects: list[Finding] = field(default_factory=list)
     """The failed effects on other objects, which it causes alone or together with other patches."""
     drain_gain: str = ""
     loss_gain: str = ""
 
     @property
-    def failure(self) -> Effect | None:
+    def failure(self) -> Finding | None:
         return next((effect for effect in self.effects if effect.verdict is Verdict.FAILED), None)
 
     @cached_property
@@ -87,10 +87,10 @@ class PatchRehearsal:
                 for obj in self._source[resource]
             ]
 
-        self._before: list[Outcome] = []
+        self._before: list[ScenarioOutcome] = []
 
     def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], T]) -> T:
-        """Applies the patches in their order, and completes the trials. Returns ``inspect`` of the patched copy."""
+        """Applies the patches in order, and records what each causes. Returns ``inspect`` of the patched copy."""
         keys = (Key.of_change(change) for trial in trials for change in trial.fix.changes)
         source = with_schemas(self._source, schema_groups(keys))
         with rehearsal.copy_of(self._cluster, source, self._journal) as twin:
@@ -124,7 +124,7 @@ class PatchRehearsal:
 
     def _losses_and_drains(
         self, result: Rehearsal, trials: Sequence[Trial], copy: UsedCopy
-    ) -> list[Effect]:
+    ) -> list[Finding]:
         snapshot = result.before.snapshot
         zones = scenarios.zones(snapshot)
         selected = [
@@ -146,33 +146,50 @@ def _pods(source: Source) -> set[tuple[str, str, str, bool]]:
 
 
 def compare(
-    result: Rehearsal, before: list[Outcome], after: list[Outcome], trials: Sequence[Trial]
-) -> list[Effect]:
-    """Sets the gains of the trials, and returns what gets worse. The last outcome is that of the upgrade."""
+    result: Rehearsal,
+    before: list[ScenarioOutcome],
+    after: list[ScenarioOutcome],
+    trials: Sequence[Trial],
+) -> list[Finding]:
+    """Sets the gains of the patches, and returns what gets worse. The last outcome is that of the upgrade."""
     old = _replicas(result.before, before)
     new = _replicas(result.after, after)
-    blockers = [[b for b in outcomes[-1].blockers if not b.handled] for outcomes in (before, after)]
-    for blocker in blockers[0]:
-        if not any(other.subject == blocker.subject for other in blockers[1]):
-            for trial in _owners(blocker.subject, blocker.related, trials):
-                is_only = not (blockers[0][1:] or blockers[1])
-                trial.drain_gain = (
-                    "the upgrade finishes" if is_only else "it no longer stops the upgrade"
-                )
+    _set_drain_gains(before[-1], after[-1], trials)
 
     for (event, workload), (lowest, _) in new.items():
-        if event != _UPGRADE and lowest > (earlier := old.get((event, workload), (lowest,))[0]):
+        if event == _UPGRADE or (event, workload) not in old:
+            continue
+
+        was_lowest, _ = old[event, workload]
+        if lowest > was_lowest:
             ready = result.after.source.ready[workload]
-            gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
+            gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {was_lowest}"
             for trial in _owners(workload, (), trials):
                 trial.loss_gain = trial.loss_gain or gain
 
     return [*_fewer_replicas(result, old, new), *resilience.new_blockers(before[-1], after[-1])]
 
 
-def _replicas(state: State, outcomes: Sequence[Outcome]) -> _Replicas:
+def _set_drain_gains(
+    before: ScenarioOutcome, after: ScenarioOutcome, trials: Sequence[Trial]
+) -> None:
+    earlier = [blocker for blocker in before.blockers if not blocker.handled]
+    remaining = {blocker.subject for blocker in after.blockers if not blocker.handled}
+
+    # A patch gets the whole credit only if its blocker was the only one.
+    gain = "it no longer stops the upgrade"
+    if len(earlier) == 1 and not remaining:
+        gain = "the upgrade finishes"
+
+    for blocker in earlier:
+        if blocker.subject not in remaining:
+            for trial in _owners(blocker.subject, blocker.related, trials):
+                trial.drain_gain = gain
+
+
+def _replicas(state: State, outcomes: Sequence[ScenarioOutcome]) -> _Replicas:
     """Takes the worst zone and the worst node, since a rollout moves pods. Zones come first."""
-    by_event: defaultdict[str, list[Outcome]] = defaultdict(list)
+    by_event: defaultdict[str, list[ScenarioOutcome]] = defaultdict(list)
     for outcome in outcomes:
         domain = "node" if outcome.scenario.by_node_name else "zone"
         by_event[
@@ -194,7 +211,7 @@ def _replicas(state: State, outcomes: Sequence[Outcome]) -> _Replicas:
     return result
 
 
-def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterator[Effect]:
+def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterator[Finding]:
     """A workload whose rules of placement are unchanged may share a zone after any rollout, so that does not count."""
     for (event, workload), (lowest, after) in new.items():
         was_lowest, was_after = old.get((event, workload), (0, 0))
@@ -215,45 +232,62 @@ def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterat
             )
 
 
-def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
-    """Gives an effect to the patches of its object, unless admission rejects its pods and a patch changed the rules of
-    its namespace. If no patch is for the object, all patches that may take its room share the effect."""
-    ref = ref_of(effect.subject)
-    policies = [
-        trial
-        for trial in trials
-        for change in trial.fix.changes
-        if ref
-        and change.kind in _ADMISSION_KINDS
-        and (change.namespace or change.name) == ref.namespace
-    ]
-    owners = _owners(effect.subject, effect.related, trials)
-    causes = (policies[-1:] if effect.subject in after.rejections else []) or owners
-    if causes:
-        for trial in causes:
-            trial.effects.append(effect)
-    elif effect.verdict is Verdict.FAILED:
-        nodes = _nodes(after, [effect.subject, *map(str, effect.related)])
-        rivals = [
-            t for t in trials if places_pods(t.fix) and nodes & _nodes(after, t.targets | t.objects)
-        ]
-        for trial in rivals or policies or trials:
-            trial.shared_effects.append(effect)
+def _attribute(finding: Finding, trials: Sequence[Trial], after: State) -> None:
+    """Gives a finding to the patches that cause it.
+
+    Those are the patches of its object, unless admission rejects its pods and a patch changed the rules of its
+    namespace. If no patch is for the object, all patches that may take its room share a failure.
+    """
+    policies = _changing_admission(finding.object, trials)
+    if policies and finding.subject in after.rejections:
+        causes = policies[-1:]
+    else:
+        causes = _owners(finding.subject, finding.related, trials)
+
+    for trial in causes:
+        trial.effects.append(finding)
+    if causes or not finding.is_failed:
+        return
+
+    nodes = _nodes(after, [finding.subject, *map(str, finding.related)])
+    rivals = []
+    for trial in trials:
+        if places_pods(trial.fix) and nodes & _nodes(after, trial.targets | trial.objects):
+            rivals.append(trial)
+
+    for trial in rivals or policies or trials:
+        trial.shared_effects.append(finding)
+
+
+def _changing_admission(ref: ObjectRef | None, trials: Sequence[Trial]) -> list[Trial]:
+    """Returns the patch of each change to the admission rules of an object's namespace."""
+    if ref is None:
+        return []
+
+    found = []
+    for trial in trials:
+        for change in trial.fix.changes:
+            namespace = change.namespace or change.name
+            if change.kind in _ADMISSION_KINDS and namespace == ref.namespace:
+                found.append(trial)
+    return found
 
 
 def _owners(subject: str, related: Iterable[object], trials: Sequence[Trial]) -> list[Trial]:
-    """The patches of an object, or else those for its problems or for the workloads that it selects."""
+    """Returns the patches of an object, or else those for its problems or for the workloads that it selects."""
+    direct = [trial for trial in trials if subject in trial.targets]
+    if direct:
+        return direct
+
     names = {subject, *map(str, related)}
-    return [t for t in trials if subject in t.targets] or [
-        t for t in trials if names & (t.targets | t.objects)
-    ]
+    return [trial for trial in trials if names & (trial.targets | trial.objects)]
 
 
 def _nodes(state: State, workloads: Iterable[str]) -> set[str]:
-    """The nodes on which any of the workloads may run."""
-    replicas = (replica for workload in workloads for replica in state.replicas.get(workload, ()))
-    return {
-        node
-        for replica in replicas
-        for node in state.source.matching(*state.source.constraints(replica))
-    }
+    """Returns the nodes on which any of the workloads may run."""
+    source = state.source
+    nodes: set[str] = set()
+    for workload in workloads:
+        for replica in state.replicas.get(workload, ()):
+            nodes |= source.matching(*source.constraints(replica))
+    return nodes

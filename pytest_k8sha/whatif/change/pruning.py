@@ -41,33 +41,41 @@ def is_hook(obj: Object) -> bool:
 def plan(
     live: Mapping[Key, Object], desired: Mapping[Key, Object], base: Mapping[Key, Object] | None
 ) -> Pruning:
-    """An object is kept only if its source exempts it both before and after the change."""
-    scope, candidates = (
-        _derived(live, desired) if base is None else ("the objects of the base", base)
-    )
-    missing = {key: live.get(key, obj) for key, obj in candidates.items() if key not in desired}
-    missing = {key: obj for key, obj in missing.items() if not is_hook(obj)}
-    states = [_by_kind(live), _by_kind({**live, **desired})]
-    kept = [
-        key for key, obj in missing.items() if all(_is_kept(obj, objects) for objects in states)
-    ]
-    return Pruning(scope, sorted(missing.keys() - kept), kept)
+    """Returns the objects that are deleted because the ``desired`` manifests lack them."""
+    candidates: Mapping[Key, Object]
+    if base is None:
+        scope, candidates = _derive_scope(live, desired)
+    else:
+        scope = "the objects of the base"
+        candidates = base
+
+    before = _by_kind(live)
+    after = _by_kind({**live, **desired})
+    deleted = []
+    kept = []
+    for key, manifest in candidates.items():
+        obj = live.get(key, manifest)
+        if key in desired or is_hook(obj):
+            continue
+
+        # An object is kept only if its source exempts it both before and after the change.
+        if _is_kept(obj, before) and _is_kept(obj, after):
+            kept.append(key)
+        else:
+            deleted.append(key)
+    return Pruning(scope, sorted(deleted), kept)
 
 
 def with_dependents(live: Mapping[Key, Object], deleted: Collection[Key]) -> list[Key]:
     """Adds what Kubernetes deletes with namespaces, CRDs and owners. Owners come before their dependents."""
-    result = dict.fromkeys(key for key in deleted if key in live)
-    namespaces = {key.name for key in result if key[:2] == ("", "Namespace")}
-    definitions = [live[key]["spec"] for key in result if key.kind == "CustomResourceDefinition"]
-    kinds = {(spec["group"], spec["names"]["kind"]) for spec in definitions}
-    contents = [key for key in live if key.namespace in namespaces or key[:2] in kinds]
-    result |= dict.fromkeys(
-        sorted(contents, key=lambda key: (key.kind == "Pod", bool(owner_of(live[key]))))
-    )
-    owners = {
-        key: {ref["uid"] for ref in obj["metadata"].get("ownerReferences") or ()}
-        for key, obj in live.items()
-    }
+    result = dict.fromkeys(key for key in deleted if key in live)  # an ordered set
+    result |= dict.fromkeys(_contents(live, result))
+
+    owners = {}
+    for key, obj in live.items():
+        owners[key] = {ref["uid"] for ref in obj["metadata"].get("ownerReferences") or ()}
+
+    # The garbage collector deletes an object once all its owners are gone.
     while True:
         uids = {live[key]["metadata"].get("uid") for key in result}
         orphans = [key for key in live if key not in result and owners[key] and owners[key] <= uids]
@@ -76,33 +84,50 @@ def with_dependents(live: Mapping[Key, Object], deleted: Collection[Key]) -> lis
         result |= dict.fromkeys(orphans)
 
 
-def _derived(live: Mapping[Key, Object], desired: Collection[Key]) -> tuple[str, dict[Key, Object]]:
+def _contents(live: Mapping[Key, Object], deleted: Collection[Key]) -> list[Key]:
+    """Returns the objects of the deleted namespaces and CRDs: first those without an owner, and last the pods."""
+    namespaces = set()
+    kinds = set()
+    for key in deleted:
+        if (key.group, key.kind) == ("", "Namespace"):
+            namespaces.add(key.name)
+        elif key.kind == "CustomResourceDefinition":
+            spec = live[key]["spec"]
+            kinds.add((spec["group"], spec["names"]["kind"]))
+
+    contents = [
+        key for key in live if key.namespace in namespaces or (key.group, key.kind) in kinds
+    ]
+    return sorted(contents, key=lambda key: (key.kind == "Pod", bool(owner_of(live[key]))))
+
+
+def _derive_scope(
+    live: Mapping[Key, Object], desired: Collection[Key]
+) -> tuple[str, dict[Key, Object]]:
+    """Infers which objects the manifests manage, from those that exist. Returns a description and the objects."""
     sources = {key: _source(obj) for key, obj in _declared(live)}
-    matched = [key for key in desired if key in sources]
-    tracked = {sources[key] for key in matched} - {""}
-    namespaces = {_home(key) for key in matched} - {_home(key) for key in matched if sources[key]}
+    existing = [key for key in desired if key in sources]
+    tracked = {sources[key] for key in existing} - {""}
+
+    # Where no deployment tool tracks the existing objects, the manifests are taken to own the namespace.
+    namespaces = {_home(key) for key in existing}
+    namespaces -= {_home(key) for key in existing if sources[key]}
     namespaces = {name for name in namespaces if name and not is_system(name)}
-    candidates = {
-        key: live[key]
-        for key, source in sources.items()
-        if source in tracked
-        or (
-            not source
-            and key.namespace in namespaces
-            and key.kind in _PLAIN_KINDS.get(key.group, ())
-        )
-    }
+
+    candidates = {}
+    for key, source in sources.items():
+        is_plain = key.namespace in namespaces and key.kind in _PLAIN_KINDS.get(key.group, ())
+        if source in tracked or (is_plain and not source):
+            candidates[key] = live[key]
+
     scopes = [f"the objects of {source}" for source in sorted(tracked)]
     if namespaces:
         kinds = "workloads, Services, Ingresses, claims, budgets, autoscalers and NetworkPolicies"
-        scopes.append(
-            f"the {kinds} without an owner or deployment tool in {', '.join(sorted(namespaces))}"
-        )
+        names = ", ".join(sorted(namespaces))
+        scopes.append(f"the {kinds} without an owner or deployment tool in {names}")
 
-    return (
-        f"{'; '.join(scopes) or 'nothing'} (derived from the cluster; --base DIR makes it exact)",
-        candidates,
-    )
+    scope = "; ".join(scopes) or "nothing"
+    return f"{scope} (derived from the cluster; --base DIR makes it exact)", candidates
 
 
 def _declared(live: Mapping[Key, Object]) -> Iterator[tuple[Key, Object]]:

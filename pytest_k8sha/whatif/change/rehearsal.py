@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube.objects import group_of, is_being_deleted, value
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import definitions, policies, provider, reader
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
@@ -25,7 +26,7 @@ from pytest_k8sha.whatif.change.applying import (
     with_valid_data,
     without_delay,
 )
-from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
+from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
@@ -43,34 +44,37 @@ def rehearse(
     journal: Journal,
     stack: ExitStack | None = None,
 ) -> Rehearsal:
-    """With ``stack``, the copy runs until that closes."""
+    """Applies the manifests in ``change`` to a copy, and returns its state before and after.
+
+    ``base`` has the manifests that are deployed now, and shows what the change removes. With ``stack``, the copy runs
+    until that closes.
+    """
     rendered = manifests.load(change, allow_empty=bool(base))
     earlier = manifests.load(base, allow_empty=bool(rendered)) if base else []
+
     source = source_of(cluster)
     originals = _originals(cluster)
     live = {key: originals.get(key, obj) for key, obj in index(source).items()}
+
     namespaces = Namespaces([*rendered, *earlier], cluster.kinds, live)
-    desired, previous = (
-        namespaces.assign(map(merging.declared, objects)) for objects in (rendered, earlier)
-    )
-    for key in (desired.keys() & live.keys()) - originals.keys() if originals and not base else ():
-        if key.kind != "Secret":
-            kind = cluster.client.discovery.find(live[key]["apiVersion"], key.kind)
-            originals[key] = cluster.client.get(kind.path(key.namespace, key.name))
+    desired = namespaces.assign(map(merging.declared, rendered))
+    previous = namespaces.assign(map(merging.declared, earlier))
+    if originals and not base:
+        # Without a base, only the unredacted object shows whether a manifest changes it.
+        originals |= _read_originals(
+            cluster, live, (desired.keys() & live.keys()) - originals.keys()
+        )
 
     plan = pruning.plan(live, desired, previous if base else None)
-    objects = {key: obj for key, obj in (live | desired).items() if key not in plan.deleted}
-    groups = {
-        key.name.partition(".")[2]
-        for key in (*live, *desired)
-        if key.kind == "CustomResourceDefinition"
-    }
-    written = (key for key, obj in desired.items() if key not in live or obj != previous.get(key))
+    remaining = {key: obj for key, obj in (live | desired).items() if key not in plan.deleted}
+    groups = _custom_groups([*live, *desired])
+    written = [key for key, obj in desired.items() if key not in live or obj != previous.get(key)]
     source = definitions.with_schemas(source, manifests.schema_groups(written))
+
     with ExitStack() as inner:
         twin = (stack or inner).enter_context(copy_of(cluster, source, journal))
         before = read_state(twin, source)
-        applier = Applier(twin.client, source, originals, groups, set(_autoscaled(objects)))
+        applier = Applier(twin.client, source, originals, groups, set(_autoscaled(remaining)))
         result = Rehearsal(
             before,
             before,
@@ -80,27 +84,44 @@ def rehearse(
             custom_groups=groups,
         )
         if namespaces.default:
-            result.applied.append(
-                Effect("manifests without a namespace", f"they are applied to {namespaces.default}")
-            )
-
+            text = f"they are applied to {namespaces.default}"
+            result.applied.append(Finding.passed("manifests without a namespace", text))
         if not (originals or base):
             reason = "a twin lacks them, so their changes show only with --base"
-            result.applied.append(skipped("redacted values", reason))
+            result.applied.append(Finding.skipped("redacted values", reason))
 
         workloads = settling.Progress(twin.client).objects
         _apply(applier, result, desired, previous)
-        result.recreated.update(
-            recreation.along_with([*result.changed, *plan.deleted], desired, live, source)
-        )
-        differences = provider.about(twin.state).differences
-        result.applied += [
-            skipped("the copy", f"it differs from the cluster: {text}") for text in differences
-        ]
-        settle(twin, source, result, workloads, _prune(applier, result))
+        touched = [*result.changed, *plan.deleted]
+        result.recreated.update(recreation.along_with(touched, desired, live, source))
 
-    result.copy = UsedCopy(twin.state, result.after.snapshot) if stack else None
+        for difference in provider.about(twin.state).differences:
+            reason = f"it differs from the cluster: {difference}"
+            result.applied.append(Finding.skipped("the copy", reason))
+
+        deleted = _prune(applier, result)
+        settle(twin, source, result, workloads, deleted)
+
+    if stack:
+        result.copy = UsedCopy(twin.state, result.after.snapshot)
     return result
+
+
+def _read_originals(
+    cluster: Cluster, live: Mapping[Key, Object], keys: Collection[Key]
+) -> dict[Key, Object]:
+    """Reads objects from the cluster, unredacted. Secrets are left out."""
+    originals = {}
+    for key in keys:
+        if key.kind != "Secret":
+            kind = cluster.client.discovery.find(live[key]["apiVersion"], key.kind)
+            originals[key] = cluster.client.get(kind.path(key.namespace, key.name))
+    return originals
+
+
+def _custom_groups(keys: Collection[Key]) -> set[str]:
+    """Returns the API groups of the CustomResourceDefinitions, which are named ``plural.group``."""
+    return {key.name.partition(".")[2] for key in keys if key.kind == "CustomResourceDefinition"}
 
 
 def source_of(cluster: Cluster, snapshot: ClusterSnapshot | None = None) -> ClusterSnapshot:
@@ -144,33 +165,47 @@ def _apply(
     applier: Applier, result: Rehearsal, desired: dict[Key, Object], base: Mapping[Key, Object]
 ) -> None:
     relaxed, unenforced = _relaxed_policies(applier.source, desired)
-    base = {
-        key: relaxed.get(key, obj) if obj == desired.get(key) else obj for key, obj in base.items()
-    }
+    # A policy that the change leaves alone must still equal its base after it is relaxed.
+    base = dict(base)
+    for key, policy in relaxed.items():
+        if key in base and base[key] == desired[key]:
+            base[key] = policy
+
     for key, manifest in (desired | relaxed).items():
-        if key[:2] in DATA and (obj := redacted(manifest)).get("data"):
-            result.data[key] = obj
-
-        had_count = (
-            key in applier.autoscaled and value_at(base.get(key, {}), "spec.replicas") is not None
-        )
-        if had_count and value_at(manifest, "spec.replicas") is None:
-            result.applied.append(
-                unknown(key, "removing spec.replicas can scale it to 1 until its autoscaler acts")
-            )
-
-        if not key.name or (pruning.is_hook(manifest) and key.kind in {"Job", "Pod"}):
-            result.applied.append(skipped(key, "hooks and objects with generateName are not run"))
-        elif effects := list(applier.apply(manifest, base.get(key))):
-            result.applied += effects
-            if key.group not in BUILT_IN_GROUPS:
-                result.custom_resources.append(manifest)
+        _apply_manifest(applier, result, key, manifest, base.get(key))
 
     reason = "it keeps the fields that its manifest lacks; --base DIR shows their removal"
-    result.applied += [skipped(key, reason) for key in applier.with_extra_fields]
-    for name, reason in unenforced.items() if result.changed else ():
-        policy = Key("admissionregistration.k8s.io", "ValidatingAdmissionPolicy", "", name)
-        result.applied.append(unknown(policy, f"the copy does not enforce it: {reason}"))
+    result.applied += [Finding.skipped(key, reason) for key in applier.with_extra_fields]
+    if not result.changed:
+        return
+
+    for name, reason in unenforced.items():
+        key = Key("admissionregistration.k8s.io", "ValidatingAdmissionPolicy", "", name)
+        result.applied.append(Finding.inconclusive(key, f"the copy does not enforce it: {reason}"))
+
+
+def _apply_manifest(
+    applier: Applier, result: Rehearsal, key: Key, manifest: Object, base: Object | None
+) -> None:
+    if (key.group, key.kind) in DATA:
+        obj = redacted(manifest)
+        if obj.get("data"):
+            result.data[key] = obj
+
+    had_count = key in applier.autoscaled and value_at(base, "spec.replicas") is not None
+    if had_count and value_at(manifest, "spec.replicas") is None:
+        reason = "removing spec.replicas can scale it to 1 until its autoscaler acts"
+        result.applied.append(Finding.inconclusive(key, reason))
+
+    if not key.name or (pruning.is_hook(manifest) and key.kind in {"Job", "Pod"}):
+        reason = "hooks and objects with generateName are not run"
+        result.applied.append(Finding.skipped(key, reason))
+        return
+
+    findings = list(applier.apply(manifest, base))
+    result.applied += findings
+    if findings and key.group not in BUILT_IN_GROUPS:
+        result.custom_resources.append(manifest)
 
 
 def _relaxed_policies(

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import closing
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
-from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
+from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.findings import REMEDIES
 
 if TYPE_CHECKING:
@@ -23,10 +25,10 @@ _HEALTHY = (0, False)
 _PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints")
 
 
-def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
+def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Finding]:
     zones = scenarios.zones(rehearsal.before.snapshot)
     if len(zones) < 2:
-        yield skipped("the loss of a zone", "the cluster has fewer than 2 zones")
+        yield Finding.skipped("the loss of a zone", "the cluster has fewer than 2 zones")
         zones = []
     if rehearsal.after is rehearsal.before:
         return
@@ -50,55 +52,67 @@ def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Effect]:
     yield from blockers
 
 
-def new_blockers(before: outcomes.Outcome, after: outcomes.Outcome) -> Iterator[Effect]:
+def new_blockers(
+    before: outcomes.ScenarioOutcome, after: outcomes.ScenarioOutcome
+) -> Iterator[Finding]:
+    """Yields the objects that block a drain only after the change, or that block it for certain only then."""
     for blocker in after.blockers:
+        if blocker.handled:
+            continue
+
         earlier = [
             old for old in before.blockers if old.subject == blocker.subject and not old.handled
         ]
-        if not blocker.handled and not any(
-            blocker.condition or not old.condition for old in earlier
-        ):
-            text = f"it now blocks the drain of {blocker.node}: {blocker.cause.text}"
-            unless = blocker.condition and f"the drain continues if {blocker.condition}"
-            remedy = blocker.cause.remedy or REMEDIES.get(blocker.cause.code, "")
-            effect = harmful(blocker.subject, text, "blocks-drain", unless=unless, remedy=remedy)
-            yield effect._replace(related=blocker.related, field=blocker.field)
+        if any(blocker.condition or not old.condition for old in earlier):
+            continue
+
+        text = f"it now blocks the drain of {blocker.node}: {blocker.cause.text}"
+        unless = f"the drain continues if {blocker.condition}" if blocker.condition else ""
+        remedy = blocker.cause.remedy or REMEDIES.get(blocker.cause.code, "")
+        finding = harmful(blocker.subject, text, "blocks-drain", unless=unless, remedy=remedy)
+        yield replace(finding, related=blocker.related, location=Location(blocker.field))
 
 
 def _zones(
-    rehearsal: Rehearsal, before: list[outcomes.Outcome], after: list[outcomes.Outcome]
-) -> Iterator[Effect]:
+    rehearsal: Rehearsal,
+    before: list[outcomes.ScenarioOutcome],
+    after: list[outcomes.ScenarioOutcome],
+) -> Iterator[Finding]:
     """Compares the worst zone of each workload, since a rollout moves pods between zones."""
     earlier = _worst(before)
     for workload, (outcome, effect) in _worst(after).items():
         old = earlier[workload][1] if workload in earlier else None
+        old_rules = placement(rehearsal.before, workload)
+        new_rules = placement(rehearsal.after, workload)
+
         is_interrupted = bool(old and old.lowest and not effect.lowest)
-        placements = placement(rehearsal.before, workload), placement(rehearsal.after, workload)
-        if not is_interrupted and _severity(effect)[:2] <= (
-            _severity(old)[:2] if old else _HEALTHY
-        ):
-            if all(placements) and _is_spread(placements[0]) and not _is_spread(placements[1]):
-                yield unknown(
-                    workload,
-                    "no rule spreads its pods any more, so the scheduler may put all into one zone",
+        old_severity = _severity(old)[:2] if old else _HEALTHY
+        if not is_interrupted and _severity(effect)[:2] <= old_severity:
+            if old_rules and new_rules and _is_spread(old_rules) and not _is_spread(new_rules):
+                reason = (
+                    "no rule spreads its pods any more, so the scheduler may put all into one zone"
                 )
+                yield Finding.inconclusive(workload, reason)
             continue
 
         detail = f"without {outcome.scenario.name}, it {verdicts.consequence(effect)}"
         if verdicts.verdict_of(effect) is Verdict.INCONCLUSIVE and not is_interrupted:
-            yield unknown(workload, f"it may not survive the loss of a zone: {detail}")
+            yield Finding.inconclusive(workload, f"it may not survive the loss of a zone: {detail}")
             continue
 
-        is_chance = not (effect.cause or effect.order_dependent) and placements[0] == placements[1]
-        is_chance |= effect.preempted and any(workload in trial.other_victims for trial in before)
-        text = (
-            f"it {'no longer survives' if old else 'does not survive'} the loss of a zone: {detail}"
-        )
-        unless = "the scheduler may place its new pods differently" if is_chance else ""
+        # With the same rules, it is chance where the new pods run, and whose pods are preempted.
+        is_unlucky = not (effect.cause or effect.order_dependent) and old_rules == new_rules
+        was_at_risk = effect.preempted and any(workload in loss.other_victims for loss in before)
+        unless = ""
+        if is_unlucky or was_at_risk:
+            unless = "the scheduler may place its new pods differently"
+
+        survives = "no longer survives" if old else "does not survive"
+        text = f"it {survives} the loss of a zone: {detail}"
         yield harmful(workload, text, "zone-loss", unless=unless)
 
 
-def _severity(effect: outcomes.Effect) -> tuple[int, bool, int]:
+def _severity(effect: outcomes.WorkloadEffect) -> tuple[int, bool, int]:
     return (
         _RANK[verdicts.verdict_of(effect)],
         not (effect.after or effect.order_dependent),
@@ -107,8 +121,8 @@ def _severity(effect: outcomes.Effect) -> tuple[int, bool, int]:
 
 
 def _worst(
-    results: Iterable[outcomes.Outcome],
-) -> dict[str, tuple[outcomes.Outcome, outcomes.Effect]]:
+    results: Iterable[outcomes.ScenarioOutcome],
+) -> dict[str, tuple[outcomes.ScenarioOutcome, outcomes.WorkloadEffect]]:
     pairs = [(outcome, effect) for outcome in results for effect in outcome.effects.values()]
     return {pair[1].workload: pair for pair in sorted(pairs, key=lambda pair: _severity(pair[1]))}
 

@@ -19,6 +19,7 @@ from pytest_k8sha.clusters.kube.objects import (
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.wait import report_wait
+from pytest_k8sha.rules.workloads.workload import KINDS
 from pytest_k8sha.whatif.change import binding
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -56,16 +57,17 @@ class Progress:
         self._failures = {event["involvedObject"].get("uid"): event["message"] for event in events}
 
     def unfinished(self, before: Mapping[Key, Object]) -> dict[Key, str]:
-        """The workloads that the change left incomplete, each with what blocks it; empty if nothing does."""
-        return {
-            key: self._obstacle(obj, before)
-            for key, obj in self.objects.items()
-            if key.kind in _KINDS["apps/v1"][:3]
-            and not _is_complete(obj)
-            and (
-                key not in before or _is_complete(before[key]) or before[key]["spec"] != obj["spec"]
-            )
-        }
+        """Returns the workloads that the change left incomplete, each with what blocks it; empty if nothing does."""
+        unfinished = {}
+        for key, obj in self.objects.items():
+            if key.kind not in KINDS or _is_complete(obj):
+                continue
+
+            # One that was incomplete before, and is unchanged, is not the change's doing.
+            old = before.get(key)
+            if old is None or _is_complete(old) or old["spec"] != obj["spec"]:
+                unfinished[key] = self._obstacle(obj, before)
+        return unfinished
 
     def busy(self, before: Mapping[Key, Object]) -> Iterator[Key]:
         """The objects that a controller or the scheduler has yet to process."""
@@ -96,21 +98,34 @@ class Progress:
                 yield key
 
     def _obstacle(self, workload: Object, before: Mapping[Key, Object]) -> str:
-        owners = [workload, *self._children[_uid(workload)]]
-        pods = [
-            pod for owner in owners for pod in self._children[_uid(owner)] if pod["kind"] == "Pod"
-        ]
-        reasons = [
-            condition(workload, "ReplicaFailure").get("message"),
-            *map(_pending_reason, pods),
-        ]
-        reasons.append(self._failures.get(_uid(workload)))
-        earlier = [
-            old for pod in pods if (old := before.get(Key.of(pod))) and _uid(old) == _uid(pod)
-        ]
-        unready = [pod for pod in earlier if not (is_serving(pod) or is_terminated(pod))]
-        reasons += [f"pod {name_of(pod)} was not ready before the change" for pod in unready]
-        return next(filter(None, reasons), "")
+        """Returns why the rollout of a workload does not continue; empty if no reason is visible."""
+        failure = condition(workload, "ReplicaFailure").get("message")
+        if failure:
+            return str(failure)
+
+        pods = self._pods_of(workload)
+        for pod in pods:
+            reason = _pending_reason(pod)
+            if reason:
+                return reason
+
+        # StatefulSets and DaemonSets report a rejected pod only in an event.
+        failure = self._failures.get(_uid(workload))
+        if failure:
+            return str(failure)
+
+        for pod in pods:
+            old = before.get(Key.of(pod))
+            if old and _uid(old) == _uid(pod) and not (is_serving(old) or is_terminated(old)):
+                return f"pod {name_of(old)} was not ready before the change"
+        return ""
+
+    def _pods_of(self, workload: Object) -> list[Object]:
+        """Returns the pods that a workload owns, directly or through its ReplicaSets."""
+        pods = []
+        for owner in (workload, *self._children[_uid(workload)]):
+            pods += [child for child in self._children[_uid(owner)] if child["kind"] == "Pod"]
+        return pods
 
 
 def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:

@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.whatif.bare_copy import UsedCopy
-    from pytest_k8sha.whatif.change.effects import Effect
     from pytest_k8sha.whatif.change.pruning import Pruning
 
 
@@ -64,7 +63,7 @@ class Rehearsal:
     before: State
     after: State
     pruning: Pruning
-    applied: list[Effect] = field(default_factory=list)
+    applied: list[Finding] = field(default_factory=list)
     changed: set[Key] = field(default_factory=set)
     """The objects that were created or updated."""
     recreated: set[Key] = field(default_factory=set)

@@ -28,48 +28,43 @@ _BUILT_IN_MANAGER = re.compile(
 
 
 def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]:
-    """``served`` are the removed APIs that clients may be using. Only for them does an unread resource matter."""
+    """Yields the objects that were written in a removed API version, or that refer to one.
+
+    ``served`` are the removed APIs that clients may be using. Only for them does an unread resource matter.
+    """
     removals = removed_apis.between(upgrade.current, upgrade.target)
-    count = 0
+    unaffected = 0
     for obj in upgrade.objects():
-        results = [
-            r for removal in removals if removal.kind == obj["kind"] for r in _writers(obj, removal)
-        ]
+        results: list[Finding] = []
+        for removal in removals:
+            if removal.kind == obj["kind"]:
+                results += _writers(obj, removal)
         if group_of(obj) in {_ADMISSION, "autoscaling"}:
             results += _references(obj, removals)
-        count += not results
+
+        if not results:
+            unaffected += 1
         yield from results
 
     if served:
-        relevant = {name for r in served for name in (f"{r.plural}.{r.group}", f"*.{r.group}")}
-        yield from upgrade.unread(
-            name
-            for name in upgrade.snapshot.unread
-            if name.endswith(_ADMISSION) or name in relevant
-        )
-    if count:
-        yield Finding.passed(f"{count} objects", "they show no use of a removed API")
+        relevant = {f"{removal.plural}.{removal.group}" for removal in served}
+        relevant |= {f"*.{removal.group}" for removal in served}
+        unread = upgrade.snapshot.unread
+        yield from upgrade.unread(n for n in unread if n.endswith(_ADMISSION) or n in relevant)
+
+    if unaffected:
+        yield Finding.passed(f"{unaffected} objects", "they show no use of a removed API")
 
 
 def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
+    """Yields a failure if an object exists only in a removed version, or was last written in it."""
     if obj["apiVersion"] == removal.api_version and not removal.is_converted:
         remedy = f"move to {removal.successor}, as the release notes of 1.{removal.minor} describe"
         text = f"it is served only as {removal}"
         yield Finding.failed(obj, text, remedy=remedy, field="apiVersion", code="removed-kind")
         return
 
-    # A client that has moved to another version keeps its earlier entry.
-    entries = sorted(
-        obj["metadata"].get("managedFields") or [],
-        key=lambda entry: (entry.get("time") or "", entry.get("apiVersion") != removal.api_version),
-    )
-    latest = {entry.get("manager", "an unnamed client"): entry for entry in entries}
-    writers = [
-        f"{manager} on {entry['time'][:10]}" if entry.get("time") else manager
-        for manager, entry in latest.items()
-        if entry.get("apiVersion") == removal.api_version
-        and not _BUILT_IN_MANAGER.fullmatch(manager)
-    ]
+    writers = _field_managers(obj, removal.api_version)
     traces = ["its entry from metadata.managedFields"] if writers else []
     if _last_applied(obj) == removal.api_version:
         traces.append(f"the annotation {LAST_APPLIED}")
@@ -83,6 +78,26 @@ def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
             f"is done or the client is retired, remove {' and '.join(traces)}",
             code=f"removed-api:{removal.api_version}",
         )
+
+
+def _field_managers(obj: Object, api_version: str) -> list[str]:
+    """Describes the clients whose latest write of an object used this API version."""
+
+    def oldest_first(entry: Object) -> tuple[str, bool]:
+        return entry.get("time") or "", entry.get("apiVersion") != api_version
+
+    # A client that has moved to another version keeps its earlier entry.
+    entries = sorted(obj["metadata"].get("managedFields") or [], key=oldest_first)
+    latest = {entry.get("manager", "an unnamed client"): entry for entry in entries}
+
+    managers = []
+    for manager, entry in latest.items():
+        if entry.get("apiVersion") != api_version or _BUILT_IN_MANAGER.fullmatch(manager):
+            continue
+
+        time = entry.get("time")
+        managers.append(f"{manager} on {time[:10]}" if time else manager)
+    return managers
 
 
 def _last_applied(obj: Object) -> object:

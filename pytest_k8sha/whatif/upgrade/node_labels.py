@@ -176,34 +176,37 @@ def _evaluate(
 def _effect(
     selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]
 ) -> tuple[str, bool]:
-    """How the selection changes, empty if it does not, and whether that is sure to do harm."""
-    upgraded = [
-        {
-            key: value
-            for key, value in labels.items()
-            if not (key in lost and lost[key].affects(name))
-        }
-        for name, labels in nodes.items()
-    ]
+    """Returns how the selection changes, empty if it does not, and whether that is sure to do harm."""
+    upgraded = []
+    for name, labels in nodes.items():
+        removed = {key for key in labels if key in lost and lost[key].affects(name)}
+        upgraded.append({key: value for key, value in labels.items() if key not in removed})
+
     if selector.expression:
-        if "||" in selector.expression:
-            has_successors = all(_SUCCESSORS.get(key) in selector.keys for key in lost)
-            return (
-                "" if has_successors and "&&" not in selector.expression else "may depend on",
-                False,
-            )
+        return _effect_on_expression(selector, lost, upgraded)
 
-        is_unclear = "!" in selector.expression or any(
-            lost.keys() <= labels.keys() for labels in upgraded
-        )
-        if is_unclear:
-            return ("may depend on", False)
-        return ("depends on", True)
+    before = [selector.matches(labels) for labels in nodes.values()]
+    after = [selector.matches(labels) for labels in upgraded]
+    effect = ""
+    if before != after:
+        effect = f"matches {sum(before)} of {len(nodes)} nodes, and {sum(after)} without"
+    return effect, not any(after)
 
-    before = list(map(selector.matches, nodes.values()))
-    after = list(map(selector.matches, upgraded))
-    effect = f"matches {sum(before)} of {len(nodes)} nodes, and {sum(after)} without"
-    return "" if before == after else effect, not any(after)
+
+def _effect_on_expression(
+    selector: NodeSelector, lost: dict[str, _Loss], upgraded: list[dict[str, str]]
+) -> tuple[str, bool]:
+    """An expression is not evaluated, so only its operators and the labels that it names decide."""
+    expression = selector.expression
+    if "||" in expression:
+        has_successors = all(_SUCCESSORS.get(key) in selector.keys for key in lost)
+        if has_successors and "&&" not in expression:
+            return "", False
+        return "may depend on", False
+
+    if "!" in expression or any(lost.keys() <= labels.keys() for labels in upgraded):
+        return "may depend on", False
+    return "depends on", True
 
 
 def _remedy(obj: Object, key: str) -> str:

@@ -50,16 +50,19 @@ def removed(upgrade: Upgrade) -> Iterator[Finding]:
 
 
 def _types(obj: Object) -> set[str]:
+    """Returns the volume types that an object uses, among other field names."""
     if obj["kind"] == "PersistentVolume":
         return set(obj.get("spec") or ())
     if obj["kind"] == "StorageClass":
         return {_PROVISIONERS.get(obj.get("provisioner", ""), "")}
 
-    lists = [
-        volumes
-        for path in _POD_SPECS
-        if isinstance(volumes := value_at(obj, f"{path}.volumes"), list)
-    ]
-    return {
-        key for volumes in lists for volume in volumes if isinstance(volume, dict) for key in volume
-    }
+    types: set[str] = set()
+    for path in _POD_SPECS:
+        volumes = value_at(obj, f"{path}.volumes")
+        if not isinstance(volumes, list):  # a custom resource may have anything there
+            continue
+
+        for volume in volumes:
+            if isinstance(volume, dict):
+                types.update(volume)
+    return types

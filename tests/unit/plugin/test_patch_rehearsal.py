@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.plugin.patch_rehearsal import ROUNDS, Recheck, select
 from pytest_k8sha.reports import fix_plan
 from pytest_k8sha.reports.problems import problems
-from pytest_k8sha.whatif.change.effects import harmful, unknown
+from pytest_k8sha.whatif.change.effects import harmful
 from tests.unit.reports.test_problems import failed, finding, model_of
 
 
@@ -119,7 +119,7 @@ def test_a_patch_after_which_its_check_still_fails_is_withheld():
 
 def test_what_a_copy_cannot_show_is_never_a_pass():
     def with_webhook(trials):
-        trials[0].effects.append(unknown(subject("a"), "a webhook does not run"))
+        trials[0].effects.append(Finding.inconclusive(subject("a"), "a webhook does not run"))
 
     for arguments in (
         {"recheck": lambda _: Recheck()},

@@ -19,7 +19,7 @@ from pytest_k8sha.reports.whatif.heat_map import Grid, State
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.change import effects
-from pytest_k8sha.whatif.outcomes import Blocker, Cause, Effect, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 from tests.unit.reports.test_findings import model_of
 from tests.unit.reports.test_model import result
 
@@ -34,8 +34,8 @@ CHECKOUT, LEDGER, BUDGET = (
 GAP = "Karpenter may add nodes"
 
 
-def stuck(workload: str, after: int = 0) -> Effect:
-    return Effect(
+def stuck(workload: str, after: int = 0) -> WorkloadEffect:
+    return WorkloadEffect(
         workload,
         3,
         after,
@@ -44,11 +44,13 @@ def stuck(workload: str, after: int = 0) -> Effect:
     )
 
 
-def loss(name: str, *effects: Effect) -> Outcome:
-    return Outcome(Scenario("lose", name, ("n",)), {effect.workload: effect for effect in effects})
+def loss(name: str, *effects: WorkloadEffect) -> ScenarioOutcome:
+    return ScenarioOutcome(
+        Scenario("lose", name, ("n",)), {effect.workload: effect for effect in effects}
+    )
 
 
-def checked(number: int, *outcomes: Outcome) -> dict[str, Any]:
+def checked(number: int, *outcomes: ScenarioOutcome) -> dict[str, Any]:
     judge = Judge()
     findings.report(judge, outcomes, {name for outcome in outcomes for name in outcome.effects}, ())
     judge.skipped("the copy", GAP)
@@ -67,16 +69,18 @@ def company() -> ReportModel:
         "zone eu-1a",
         stuck(LEDGER),
         stuck(CHECKOUT, 1),
-        Effect("Cluster shop/pg", 1, 0, 1, conditions=["its operator replaces the pod"]),
-        Effect("Deployment shop/admin", 1, 0, 1),
+        WorkloadEffect("Cluster shop/pg", 1, 0, 1, conditions=["its operator replaces the pod"]),
+        WorkloadEffect("Deployment shop/admin", 1, 0, 1),
         stuck("StatefulSet shop/kafka", 2),
-        Effect("Deployment shop/web", 3, 2, 3),
+        WorkloadEffect("Deployment shop/web", 3, 2, 3),
     )
     blocker = Blocker(BUDGET, "node-7", Cause("eviction-blocked", "it allows no disruption"))
     model = model_of(
-        checked(1, zone, loss("zone eu-1b", Effect("Deployment shop/web", 3, 2, 3))),
+        checked(1, zone, loss("zone eu-1b", WorkloadEffect("Deployment shop/web", 3, 2, 3))),
         checked(2, loss("node idle"), *(loss(f"node n{n}", stuck(LEDGER, 1)) for n in range(5))),
-        checked(3, Outcome(Scenario("upgrade", "upgrade", ("node-7",)), blockers=[blocker])),
+        checked(
+            3, ScenarioOutcome(Scenario("upgrade", "upgrade", ("node-7",)), blockers=[blocker])
+        ),
         east="uid",
     )
     model.clusters[0].facts["teams"] = {"shop": "web", "bank": "money"}
@@ -89,7 +93,7 @@ def large() -> ReportModel:
         loss(
             f"node ip-10-0-{n}.eu.internal",
             stuck(names[n], int(n < 999)),
-            Effect(names[n + 1000], 3, 2, 3),
+            WorkloadEffect(names[n + 1000], 3, 2, 3),
         )
         for n in range(1000)
     ]
@@ -182,7 +186,7 @@ def test_what_the_screen_omits_has_a_count_and_a_command() -> None:
 
 
 def test_a_pod_that_needs_attention_comes_before_the_gaps_of_the_copy() -> None:
-    data = checked(1, loss("zone a", Effect("Deployment shop/web", 3, 2, 3)))
+    data = checked(1, loss("zone a", WorkloadEffect("Deployment shop/web", 3, 2, 3)))
     data["findings"] += [
         Finding.skipped("Job shop/export", "it has no retry", code="job-not-retried").as_dict()
     ]
@@ -205,9 +209,11 @@ def test_the_workload_that_stops_an_upgrade_is_marked_until_its_budget_is_accept
         condition,
         refused=(api, 2),
     )
-    for effects_ in ({}, {api: Effect(api, 2, 1, 2, voluntary=True)}):
+    for effects_ in ({}, {api: WorkloadEffect(api, 2, 1, 2, voluntary=True)}):
         model = model_of(
-            checked(3, Outcome(Scenario("upgrade", "upgrade", ("a",)), effects_, [blocker])),
+            checked(
+                3, ScenarioOutcome(Scenario("upgrade", "upgrade", ("a",)), effects_, [blocker])
+            ),
             east="uid",
         )
         (cell,) = Grid(model.results).heat_map(10, 10).rows[api]
@@ -243,10 +249,9 @@ def test_any_value_in_a_table_stays_text_and_is_no_pass(value: object) -> None:
 def test_each_effect_of_a_change_is_shown_once() -> None:
     judge = Judge()
     changed = [
-        effects.Effect(f"Service shop/s{n}", f"effect {n}", verdict)
-        for n, verdict in enumerate(Verdict)
+        Finding(f"Service shop/s{n}", verdict, f"effect {n}") for n, verdict in enumerate(Verdict)
     ]
-    effects.report(judge, [*changed, effects.Effect("pruning", "only in shop")], "")
+    effects.report(judge, [*changed, Finding.passed("pruning", "only in shop")], "")
     data = result(
         "failed", "AVL-CHG-001", findings=[f.as_dict() for f in judge.findings], tables=judge.tables
     )

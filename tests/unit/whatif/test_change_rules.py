@@ -25,7 +25,7 @@ from pytest_k8sha.whatif.change import (
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.namespaces import Namespaces
 from pytest_k8sha.whatif.change.states import Rehearsal, State
-from pytest_k8sha.whatif.outcomes import Outcome
+from pytest_k8sha.whatif.outcomes import ScenarioOutcome
 
 
 def obj(name, kind="Service", namespace="shop", spec=None, **metadata):
@@ -355,10 +355,12 @@ def test_a_changed_ingress_rule_belongs_to_the_destination():
 def test_patches_reuse_the_outcomes_of_the_checks_only_if_the_copy_has_the_same_pods(
     monkeypatch, pod_on_copy, sweeps
 ):
-    rehearse = Mock(side_effect=lambda _snapshot, selected, *_: list(map(Outcome, selected)))
+    rehearse = Mock(
+        side_effect=lambda _snapshot, selected, *_: list(map(ScenarioOutcome, selected))
+    )
     monkeypatch.setattr(patches.sweep, "rehearse", rehearse)
     earlier, copy = (
-        Mock(source=state(pods=[pod("web")]).source, run=Outcome),
+        Mock(source=state(pods=[pod("web")]).source, run=ScenarioOutcome),
         state(pods=[pod(pod_on_copy)]),
     )
     result = Rehearsal(copy, copy, pruning.Pruning("", [], []))

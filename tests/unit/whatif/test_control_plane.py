@@ -10,7 +10,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import node_bound_pods
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.control_plane import ControlPlane
-from pytest_k8sha.whatif.outcomes import Blocker, Cause, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome
 
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
@@ -102,7 +102,9 @@ def test_a_member_that_is_already_down_does_not_count():
 def test_an_uncertain_control_plane_makes_the_check_inconclusive():
     judge, outcome = (
         Judge(),
-        Outcome(Scenario("lose", "node a", ("a",)), control_plane_uncertainty="etcd is unknown"),
+        ScenarioOutcome(
+            Scenario("lose", "node a", ("a",)), control_plane_uncertainty="etcd is unknown"
+        ),
     )
     findings.report(judge, [outcome], ["Deployment shop/web"], ["shop"])
     assert [f.subject for f in judge.findings if f.verdict == "inconclusive"] == ["control plane"]
@@ -135,7 +137,10 @@ def test_a_blocking_budget_keeps_its_object_and_its_workloads() -> None:
     ]
     judge = Judge()
     findings.report(
-        judge, [Outcome(Scenario("drain", "node a", ("a",)), blockers=blockers)], [], ["shop"]
+        judge,
+        [ScenarioOutcome(Scenario("drain", "node a", ("a",)), blockers=blockers)],
+        [],
+        ["shop"],
     )
     [finding] = judge.findings
     assert (finding.object, finding.related, finding.location.field) == (

@@ -13,7 +13,7 @@ from pytest_k8sha.whatif import bare_copy, drains, findings, unjudged_pods, unsc
 from pytest_k8sha.whatif.change import pruning, rollouts
 from pytest_k8sha.whatif.change.manifests import Key
 from pytest_k8sha.whatif.change.states import Rehearsal, State
-from pytest_k8sha.whatif.outcomes import FENCING, Effect, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import FENCING, Scenario, ScenarioOutcome, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source
 from tests.unit.rules.workloads.test_restarts import Setup, codes, node, running
 
@@ -165,7 +165,10 @@ def test_a_pod_that_an_autoscaler_does_not_evict_is_reported(
     source = Source(snapshot(*pools, *owned(owner, "b", annotations=dict([annotation.split("=")]))))
     scenario, judge = Scenario(action, "all", ("a", "b")), Judge()
     findings.report(
-        judge, [Outcome(scenario, blockers=drains.autoscaler_blockers(source, scenario))], [], ()
+        judge,
+        [ScenarioOutcome(scenario, blockers=drains.autoscaler_blockers(source, scenario))],
+        [],
+        (),
     )
     (finding,) = judge.findings
     assert (finding.object.kind, finding.verdict, finding.code) == (
@@ -196,18 +199,18 @@ def test_the_copy_has_the_finished_pods_whose_owner_a_budget_must_scale(limit, c
 @pytest.mark.parametrize(
     ("effect", "code"),
     [
-        (Effect("db", 1, 0, 1, stateful=True, conditions=[FENCING]), "waits-for-lost-node"),
+        (WorkloadEffect("db", 1, 0, 1, stateful=True, conditions=[FENCING]), "waits-for-lost-node"),
         (
-            Effect("db", 1, 0, 1, conditions=[FENCING, "its operator replaces it"]),
+            WorkloadEffect("db", 1, 0, 1, conditions=[FENCING, "its operator replaces it"]),
             "conditional-recovery",
         ),
-        (Effect("db", 4, 2, 2, stateful=True), "no-majority"),
+        (WorkloadEffect("db", 4, 2, 2, stateful=True), "no-majority"),
     ],
 )
 def test_an_inconclusive_recovery_has_a_code(effect, code):
     judge = Judge()
     findings.report(
-        judge, [Outcome(Scenario("lose", "node a", ("a",)), {"db": effect})], ["db"], ()
+        judge, [ScenarioOutcome(Scenario("lose", "node a", ("a",)), {"db": effect})], ["db"], ()
     )
     assert [(finding.verdict, finding.as_dict()["code"]) for finding in judge.findings] == [
         ("inconclusive", code)
@@ -216,11 +219,11 @@ def test_an_inconclusive_recovery_has_a_code(effect, code):
 
 def test_a_workload_that_is_pinned_to_a_zone_is_not_told_to_add_nodes():
     source, judge = Source(snapshot(*owned(web(nodeSelector={ZONE: "a"}), "a"))), Judge()
-    effect = Effect(
+    effect = WorkloadEffect(
         "web", 1, 0, 0, cause=unschedulable.explain(source, source.replicas[0], "", {"a"})
     )
     findings.report(
-        judge, [Outcome(Scenario("lose", "zone a", ("a",)), {"web": effect})], ["web"], ()
+        judge, [ScenarioOutcome(Scenario("lose", "zone a", ("a",)), {"web": effect})], ["web"], ()
     )
     (finding,) = judge.findings
     assert (finding.code, "nodeSelector" in finding.remedy, "add" in finding.remedy) == (

@@ -61,7 +61,8 @@ def affinity_of(volume: Object | None, *, zone_labels: bool) -> Object:
     """Returns a pod spec that selects the nodes that can mount a PersistentVolume; empty if all can.
 
     With ``zone_labels``, a volume without ``spec.nodeAffinity`` is limited to the zones in its labels, as by the
-    VolumeZone plugin. Only older volumes have such labels. The rules about restarts do not evaluate them.
+    VolumeZone plugin. Only older volumes have such labels. The rules about restarts do not evaluate them, and a
+    rehearsal leaves them to the real scheduler.
     """
     required = value_at(volume, "spec.nodeAffinity.required")
     if required:

@@ -19,7 +19,7 @@ from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 from pytest_k8sha.whatif import sweep
 from pytest_k8sha.whatif.change import settling
-from pytest_k8sha.whatif.outcomes import Effect, Outcome, Scenario
+from pytest_k8sha.whatif.outcomes import Scenario, ScenarioOutcome, WorkloadEffect
 from pytest_k8sha.whatif.replicas import Source
 from tests.integration.whatif.helpers import rule_verdicts
 from tests.integration.whatif.helpers.random_setups import SetUp
@@ -40,7 +40,7 @@ class Comparison:
     setup: SetUp
     fault: str
     workload: str
-    effect: Effect | None
+    effect: WorkloadEffect | None
     predicted: tuple[int, bool]
     actual: tuple[int, bool]
     may_be_preempted: bool
@@ -164,7 +164,7 @@ def _by_rollout(
 
 
 def _by_workload(
-    setup: SetUp, fault: str, before: Counter[str], outcome: Outcome, observed: Observation
+    setup: SetUp, fault: str, before: Counter[str], outcome: ScenarioOutcome, observed: Observation
 ) -> Iterator[Comparison]:
     """Leaves out the workloads that the fault touches neither in the prediction nor in the source."""
     for name, (kind, *_) in setup.traits.items():
