@@ -12,6 +12,10 @@ from pytest_k8sha._compat.deprecation import warn
 from pytest_k8sha._compat.parameters import PARAMETERS
 
 MEMBERS = {
+    "core.signals": {
+        "Interruption.heed": "install_handlers",
+        "Interruption.let_go": "restore_handlers",
+    },
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
     "disaster_recovery.failover.scenarios.trial": {"Trial.felt": "affected_users"},
     "core.finding": {

@@ -29,12 +29,12 @@ class Options(tuple[str, ...]):
 
 def options(**values: object) -> Options:
     """Returns ``--name=value`` for each value that is not empty, and for each item of a list or tuple."""
-    return Options(
-        f"--{name.replace('_', '-')}={item}"
-        for name, value in values.items()
-        for item in (value if isinstance(value, (list, tuple)) else [value])
-        if item
-    )
+    arguments = []
+    for name, value in values.items():
+        option = "--" + name.replace("_", "-")
+        items = value if isinstance(value, list | tuple) else [value]
+        arguments += [f"{option}={item}" for item in items if item]
+    return Options(arguments)
 
 
 def command(template: str, *values: object) -> str:
@@ -64,20 +64,27 @@ def quote(value: object) -> str:
     text = str(value)
     if text.isprintable() or "\0" in text or text.endswith("\n"):
         return _literal(text)
-    # The shell drops the newlines at the end of a substitution, so the character after them is escaped with them.
-    runs = groupby(
-        enumerate(text), lambda item: item[1].isprintable() and text[item[0] - 1] != "\n"
-    )
-    return "".join(
-        (_literal if plain else _escaped)("".join(char for _, char in run)) for plain, run in runs
-    )
+
+    def is_plain(index: int) -> bool:
+        # The shell drops the newlines at the end of a substitution, so the character after them is escaped with them.
+        return text[index].isprintable() and text[index - 1] != "\n"
+
+    pieces = []
+    for plain, indexes in groupby(range(len(text)), is_plain):
+        run = "".join(text[index] for index in indexes)
+        pieces.append(_literal(run) if plain else _escaped(run))
+    return "".join(pieces)
 
 
 def replace_spaces(text: str, replacement: str) -> str:
     """Replaces the spaces of each command that a message has in backticks, so that wrapping keeps it on one line."""
-    return _INLINE.sub(
-        lambda m: m[0].replace(" ", replacement) if len(m[0]) <= _LONGEST_INLINE else m[0], text
-    )
+
+    def unbreakable(match: re.Match[str]) -> str:
+        if len(match[0]) > _LONGEST_INLINE:
+            return match[0]
+        return match[0].replace(" ", replacement)
+
+    return _INLINE.sub(unbreakable, text)
 
 
 def truncate(text: str, length: int) -> str:
@@ -102,44 +109,71 @@ def _escaped(text: str) -> str:
 
 
 def _fill(template: str, values: tuple[object, ...], show: Callable[[object], str]) -> list[str]:
+    """Returns the words of a template with its values. ``show`` turns a value into text."""
     if template.count("{}") != len(values):
         raise ValueError(f"{template!r} has {template.count('{}')} places for {len(values)} values")
 
     remaining = iter(values)
-    arguments: list[str] = []
-    after_dashes: list[str] = []
+    line = _CommandLine(show)
     previous = ""
-    for part in template.split():
-        is_option_value = (
+    for word in template.split():
+        word_values = [next(remaining) for _ in range(word.count("{}"))]
+        whole_value = word_values[0] if word == "{}" else None
+
+        if isinstance(whole_value, Options):
+            line.arguments += map(show, whole_value)
+        elif isinstance(whole_value, list | tuple):
+            for item in whole_value:
+                line.add(word, [item], previous)
+        else:
+            line.add(word, word_values, previous)
+        previous = word
+
+    return line.words()
+
+
+class _CommandLine:
+    """Collects the arguments of a command, and keeps a value that begins with a dash from being read as an option."""
+
+    def __init__(self, show: Callable[[object], str]) -> None:
+        self._show = show
+        self.arguments: list[str] = []
+        self._after_dashes: list[str] = []
+
+    def add(self, word: str, values: list[object], previous: str) -> None:
+        """Adds a word of the template, with a value for each ``{}``. ``previous`` is the word before it."""
+        text, *literals = word.split("{}")
+        for value, literal in zip(values, literals, strict=True):
+            text += self._show(value) + literal
+
+        follows_option = (
             previous.startswith("-") and previous not in {"-", "--"} and "=" not in previous
         )
-        previous = part
-        first, *literals = part.split("{}")
-        fillings = [next(remaining) for _ in literals]
-        if part == "{}" and isinstance(fillings[0], Options):
-            arguments += map(show, fillings[0])
-            continue
+        looks_like_option = (
+            word.startswith("{}")
+            and "".join(map(str, values)).startswith("-")
+            and "--" not in self.arguments
+        )
 
-        is_list = part == "{}" and isinstance(fillings[0], (list, tuple))
-        for items in [[item] for item in fillings[0]] if is_list else [fillings]:  # type: ignore[attr-defined]
-            text = first + "".join(
-                show(item) + literal for item, literal in zip(items, literals, strict=True)
-            )
-            dashed = (
-                not first and "".join(map(str, items)).startswith("-") and "--" not in arguments
-            )
-            if is_option_value and dashed:
-                arguments[-1] += f"={text}"
-            elif is_option_value or part.startswith("-"):
-                arguments.append(text)
-            elif dashed and isinstance(items[0], PurePath):
-                (after_dashes or arguments).append(f"./{text}")
-            elif dashed:
-                after_dashes.append(text)
-            else:
-                (after_dashes or arguments).append(text)
+        if follows_option and looks_like_option:
+            self.arguments[-1] += f"={text}"
+        elif follows_option or word.startswith("-"):
+            self.arguments.append(text)
+        elif looks_like_option and isinstance(values[0], PurePath):
+            self._add_operand(f"./{text}")
+        elif looks_like_option:
+            self._after_dashes.append(text)
+        else:
+            self._add_operand(text)
 
-    if not after_dashes:
-        return arguments
+    def _add_operand(self, text: str) -> None:
+        # Operands keep their order: once one has moved behind `--`, the later ones follow it.
+        if self._after_dashes:
+            self._after_dashes.append(text)
+        else:
+            self.arguments.append(text)
 
-    return [*arguments, "--", *after_dashes]
+    def words(self) -> list[str]:
+        if not self._after_dashes:
+            return self.arguments
+        return [*self.arguments, "--", *self._after_dashes]

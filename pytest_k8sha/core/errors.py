@@ -36,7 +36,9 @@ from typing import Any
 class K8shaError(Exception):
     """The root of all errors of this project.
 
-    ``problem`` is one sentence; ``value``, ``allowed`` and ``remedy`` are added to the message where they are given.
+    ``problem`` is one sentence; ``value``, ``allowed`` and ``remedy`` are added to the message where they are given::
+
+        raise K8shaError("unknown tier", value=tier, allowed=["gold", "silver"], remedy="correct the label")
     """
 
     exit_code = 3
@@ -60,13 +62,8 @@ class K8shaError(Exception):
     def _message(self) -> str:
         parts = [self.problem if self.value is None else f"{self.problem}: {self.value!r}"]
         if self.allowed is not None:
-            near = (
-                get_close_matches(str(self.value), self.allowed, n=1)
-                if self.value is not None
-                else []
-            )
-            hint = f"did you mean {near[0]!r}? " if near else ""
-            parts.append(f"{hint}allowed: {', '.join(self.allowed) or 'nothing'}")
+            choices = ", ".join(self.allowed) or "nothing"
+            parts.append(f"{_suggestion(self.value, self.allowed)}allowed: {choices}")
         if self.remedy:
             parts.append(f"remedy: {self.remedy}")
         return "; ".join(parts)
@@ -74,6 +71,14 @@ class K8shaError(Exception):
     def __reduce__(self) -> tuple[Any, ...]:
         # Errors cross process borders (xdist); keyword arguments would be lost by the default.
         return _rebuild, (type(self), self.args, self.__dict__.copy())
+
+
+def _suggestion(value: object, allowed: list[str]) -> str:
+    """Returns ``did you mean …? `` if the value looks like a misspelling of an allowed one."""
+    if value is None:
+        return ""
+    closest = get_close_matches(str(value), allowed, n=1)
+    return f"did you mean {closest[0]!r}? " if closest else ""
 
 
 def _rebuild(cls: type[K8shaError], args: tuple[Any, ...], state: dict[str, Any]) -> K8shaError:
@@ -111,10 +116,9 @@ class FileProblems(UsageError):
     def __init__(self, problems: Iterable[FileProblem]) -> None:
         self.problems = list(problems)
         count = len(self.problems)
-        super().__init__(
-            f"{count} error{'s' if count != 1 else ''} in the input; nothing was changed\n"
-            + "\n".join(f"  {problem}" for problem in self.problems)
-        )
+        noun = "error" if count == 1 else "errors"
+        lines = "\n".join(f"  {problem}" for problem in self.problems)
+        super().__init__(f"{count} {noun} in the input; nothing was changed\n{lines}")
 
 
 class EnvironmentFailure(K8shaError):
@@ -281,11 +285,23 @@ class WaitFailed(K8shaError):
 
 
 class Inconclusive(K8shaError):
-    """A check found no evidence that the promise holds, and none that it is broken."""
+    """Ends a check that found no evidence that the promise holds, and none that it is broken::
+
+        if not samples:
+            raise Inconclusive("the service reported no metrics")
+
+    The run does not pass. If the check has already recorded a violation, it fails.
+    """
 
 
 class NotEvaluated(K8shaError):
-    """A check does not apply to this cluster or may not run on it; the message is the reason."""
+    """Ends a check that does not apply to this cluster, or may not run on it::
+
+        if not ingresses:
+            raise NotEvaluated("there is no Ingress")
+
+    pytest counts the check as skipped, with the message as the reason.
+    """
 
 
 class KindNotServed(NotEvaluated):

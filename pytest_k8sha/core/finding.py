@@ -144,6 +144,14 @@ class Finding:
         return replace(self, verdict=Verdict.INCONCLUSIVE, seen=reason)
 
     def as_dict(self) -> dict[str, Any]:
+        """Returns the finding as a record stores it, without the optional fields that are empty."""
+        fields: dict[str, Any] = {
+            "subject": self.subject,
+            "verdict": str(self.verdict),
+            "seen": self.seen,
+            "rule": self.rule,
+            "remedy": self.remedy,
+        }
         optional = {
             "name": self.name,
             "cause": self.cause,
@@ -157,19 +165,16 @@ class Finding:
             "location": self.location.as_dict(),
             "symptom_of": self.symptom_of,
         }
-        return {
-            "subject": self.subject,
-            "verdict": str(self.verdict),
-            "seen": self.seen,
-            "rule": self.rule,
-            "remedy": self.remedy,
-            **{key: value for key, value in optional.items() if value},
-        }
+        for key, value in optional.items():
+            if value:
+                fields[key] = value
+        return fields
 
 
 class Subject(str):
     """The subject of a finding as a text that keeps its object, for code that uses the text as a key or passes it on.
 
+    It is a `str`, so that the same value serves as a key, in a message and in a record. `ref_of` reads its ``ref``.
     ``subject`` and ``about`` are as for `Finding.failed`. A text that is derived from it has no object.
     """
 

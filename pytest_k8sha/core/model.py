@@ -40,7 +40,12 @@ NOWHERE = "none"
 
 
 class Impact(IntEnum):
-    """The changes that a check may make to a cluster; each level includes the lower ones."""
+    """The changes that a check may make to a cluster; each level includes the lower ones.
+
+    A request above the cluster's ceiling is refused before it is sent. The levels can be compared::
+
+        assert Impact.parse("rehearse") < Impact.DISRUPT
+    """
 
     OBSERVE = 1
     """GET, LIST, WATCH and the access-review kinds."""
@@ -63,7 +68,12 @@ class Impact(IntEnum):
 
 
 class Severity(IntEnum):
-    """How bad it is when a check fails."""
+    """How serious it is if a check fails. `check` takes the name in lower case, and the levels can be compared::
+
+        assert Severity.parse("critical") > Severity.HIGH
+
+    Reports show the severity with each check.
+    """
 
     LOW = 1
     MEDIUM = 2
@@ -93,8 +103,13 @@ class Purpose(StrEnum):
 
 
 class Verdict(StrEnum):
-    """The conclusion of a check. An error is never a denial, missing data is never a pass, and zero subjects never
-    pass."""
+    """The conclusion of a check, or of a finding about one subject::
+
+        verdict, reason = judge.conclude()
+        assert verdict is Verdict.PASSED, reason
+
+    An error is never a denial, missing data is never a pass, and a check without subjects never passes.
+    """
 
     PASSED = "passed"
     FAILED = "failed"
@@ -104,7 +119,10 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, order=True)
 class ObjectRef:
-    """Names one object of a cluster. ``namespace`` is empty for cluster-scoped kinds.
+    """Names one object of a cluster. ``namespace`` is empty for cluster-scoped kinds::
+
+        ref = ObjectRef("Deployment", "web", "shop", "apps/v1")  # or ObjectRef.of(manifest)
+        judge.failed(ref, "it has one replica", code="single-replica")
 
     What is not stored in the API has no ``api_version``: the kinds ``Tenant``, ``Cluster`` and ``User``, and anything
     that has only a name.
@@ -170,5 +188,10 @@ class Run:
 
 
 def nonce(prefix: str = "k8sha") -> str:
-    """Returns a unique name: ``prefix`` and ten random characters, valid as a DNS label."""
+    """Returns a unique name: ``prefix`` and ten random characters, valid as a DNS label::
+
+        name = nonce("probe")  # such as probe-3f9c01a7be
+
+    Use it for the objects that a test creates, so that parallel runs do not collide.
+    """
     return f"{prefix}-{os.urandom(5).hex()}"

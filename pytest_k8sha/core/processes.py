@@ -138,18 +138,19 @@ def processes_by_path(path: Path, *, programs: Sequence[str]) -> list[ProcessId]
     import psutil
 
     prefix = str(path)
-    processes = list[ProcessId | None]()
+    processes = []
     for process in psutil.process_iter(["cmdline"]):
-        line = process.info["cmdline"] or []
-        names_it = any(argument == prefix or f"{prefix}/" in argument for argument in line)
-        if (
-            names_it
-            and any(argument.endswith(tuple(programs)) for argument in line)
-            and process.pid != os.getpid()
-        ):
-            processes.append(ProcessId.of(process.pid))
+        arguments = process.info["cmdline"] or []
+        has_path = any(argument == prefix or f"{prefix}/" in argument for argument in arguments)
+        if not has_path or process.pid == os.getpid():
+            continue
+        if not any(argument.endswith(tuple(programs)) for argument in arguments):
+            continue
 
-    return [process_id for process_id in processes if process_id]
+        process_id = ProcessId.of(process.pid)
+        if process_id:  # it may have ended meanwhile
+            processes.append(process_id)
+    return processes
 
 
 class Watchdog:

@@ -194,10 +194,13 @@ class ExtensionPoint(Generic[T]):
     def merged_with(self, extra: Iterable[T]) -> list[T]:
         """The items, then ``extra``. A user's item replaces that of a built-in system with the same ``name``, so that
         a release that adds a system does not break the user's own support for it."""
-        custom = [*(item for system, item in self.items() if not system.built_in), *extra]
-        names = {getattr(item, "name", "") for item in custom}
         built_in = [item for system, item in self.items() if system.built_in]
-        return [item for item in built_in if getattr(item, "name", "") not in names] + custom
+        custom = [item for system, item in self.items() if not system.built_in]
+        custom += extra
+
+        custom_names = {getattr(item, "name", "") for item in custom}
+        kept = [item for item in built_in if getattr(item, "name", "") not in custom_names]
+        return kept + custom
 
     def of(self, selected: Iterable[System]) -> list[T]:
         """The items of some systems. The modules of the others are not imported."""
@@ -205,24 +208,31 @@ class ExtensionPoint(Generic[T]):
 
     def provided_by(self, system: System) -> list[T]:
         """The items of one system. Raises `EnvironmentFailure` if one cannot be loaded, or has another type."""
-        name, _, attribute = self.name.partition(".")
-        items = _resolve(system, [entry for entry in system.provides if _type_name(entry) == name])
-        invalid = [item for item in items if attribute and not hasattr(item, attribute)]
-        if attribute and not invalid:
-            items = [
-                part
-                for item in items
-                for part in _resolve(system, _as_list(getattr(item, attribute)))
-            ]
+        type_name, _, attribute = self.name.partition(".")
+        entries = [entry for entry in system.provides if _type_name(entry) == type_name]
+        items = _resolve(system, entries)
 
-        invalid += [item for item in items if not _conforms(item, self.item_type)]
-        if invalid:
-            raise EnvironmentFailure(
-                f"the system {system.name} provides an item of the wrong type as {self.name}",
-                value=getattr(invalid[0], "__name__", type(invalid[0]).__name__),
-                remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
-            )
+        if attribute:
+            for item in items:
+                if not hasattr(item, attribute):
+                    raise self._wrong_type(system, item)
+
+            parts = []
+            for item in items:
+                parts += _resolve(system, _as_list(getattr(item, attribute)))
+            items = parts
+
+        for item in items:
+            if not _conforms(item, self.item_type):
+                raise self._wrong_type(system, item)
         return items
+
+    def _wrong_type(self, system: System, item: object) -> EnvironmentFailure:
+        return EnvironmentFailure(
+            f"the system {system.name} provides an item of the wrong type as {self.name}",
+            value=getattr(item, "__name__", type(item).__name__),
+            remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
+        )
 
 
 @cache
@@ -250,25 +260,31 @@ def _as_list(value: object) -> list[Any]:
 
 
 def _resolve(system: System, entries: Iterable[object]) -> list[Any]:
-    return [
-        item
-        for entry in entries
-        for item in (entry.load(system) if isinstance(entry, Lazy) else [entry])
-    ]
+    """Returns the entries, with the items of each `Lazy` in its place."""
+    items = []
+    for entry in entries:
+        if isinstance(entry, Lazy):
+            items += entry.load(system)
+        else:
+            items.append(entry)
+    return items
 
 
 def _conforms(item: object, expected: Any) -> bool:
+    """Returns whether an item is an instance of a class or protocol or, for ``type[...]``, a subclass of it."""
     wants_class = get_origin(expected) is type
     if wants_class:
         [expected] = get_args(expected)
+
     if Protocol in expected.__bases__:
+        if wants_class != isinstance(item, type):
+            return False
         members = [member for member in vars(expected) if not member.startswith("_")]
-        return wants_class == isinstance(item, type) and all(
-            hasattr(item, member) for member in members
-        )
-    if wants_class and not isinstance(item, type):
+        return all(hasattr(item, member) for member in members)
+
+    actual = item if wants_class else type(item)
+    if not isinstance(actual, type):
         return False
 
-    actual = item if wants_class and isinstance(item, type) else type(item)
     # Also by name: pytester restores sys.modules, after which a module that is imported again has new classes.
     return issubclass(actual, expected) or repr(expected) in map(repr, actual.__mro__)

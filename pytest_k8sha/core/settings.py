@@ -43,30 +43,28 @@ class Settings:
 
     @classmethod
     def from_environment(cls) -> Settings:
+        """Reads the variables of `ENVIRONMENT`. One that is empty counts as not set."""
         from platformdirs import PlatformDirs
 
         dirs = PlatformDirs("k8sha", appauthor=False)
-        get = os.environ.get
         try:
             # Without a home directory, older releases of platformdirs return a path that starts with a tilde.
-            cache = Path(get("K8SHA_CACHE") or dirs.user_cache_path.expanduser())
-            state = Path(get("K8SHA_STATE") or dirs.user_state_path.expanduser())
+            cache = _path_variable("K8SHA_CACHE") or dirs.user_cache_path.expanduser()
+            state = _path_variable("K8SHA_STATE") or dirs.user_state_path.expanduser()
         except RuntimeError as error:
             raise EnvironmentFailure(
                 NO_HOME, remedy="set HOME, or both K8SHA_CACHE and K8SHA_STATE"
             ) from error
 
-        bin_dir = get("K8SHA_BIN_DIR")
-        assets = get("KUBEBUILDER_ASSETS")
         return cls(
             cache=cache,
             state=state,
-            bin_dir=Path(bin_dir) if bin_dir else None,
-            kubebuilder_assets=Path(assets) if assets else None,
-            mirror=get("K8SHA_MIRROR") or None,
-            probe_image=get("K8SHA_PROBE_IMAGE") or None,
-            node_image=get("K8SHA_NODE_IMAGE") or None,
-            proxy_image=get("K8SHA_PROXY_IMAGE") or None,
+            bin_dir=_path_variable("K8SHA_BIN_DIR"),
+            kubebuilder_assets=_path_variable("KUBEBUILDER_ASSETS"),
+            mirror=_variable("K8SHA_MIRROR"),
+            probe_image=_variable("K8SHA_PROBE_IMAGE"),
+            node_image=_variable("K8SHA_NODE_IMAGE"),
+            proxy_image=_variable("K8SHA_PROXY_IMAGE"),
         )
 
     @property
@@ -78,6 +76,15 @@ class Settings:
     def fleets(self) -> Path:
         """One folder for each cluster that `k8sha up` keeps."""
         return self.state / "fleets"
+
+
+def _variable(name: str) -> str | None:
+    return os.environ.get(name) or None
+
+
+def _path_variable(name: str) -> Path | None:
+    value = _variable(name)
+    return Path(value) if value else None
 
 
 def bundled(*parts: str) -> Path:

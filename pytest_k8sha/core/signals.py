@@ -31,7 +31,8 @@ class Interruption:
     """Raises the first termination signal as ``KeyboardInterrupt``. After that, or after `hold`, the teardown runs and
     further signals do not interrupt it.
 
-    As a context manager it handles SIGINT, SIGTERM and SIGHUP. A caller of `heed` must call `let_go`.
+    As a context manager it handles SIGINT, SIGTERM and SIGHUP.
+    A caller of `install_handlers` must call `restore_handlers`.
     """
 
     def __init__(
@@ -48,7 +49,7 @@ class Interruption:
         self._before: dict[int, Any] = {}
         self._import_deadline: clock.Deadline | None = None
 
-    def heed(self, *numbers: signal.Signals) -> None:
+    def install_handlers(self, *numbers: signal.Signals) -> None:
         """Installs the handler for these signals, except those that are ignored (`nohup`) or already have a handler.
         Raises ``ValueError`` outside of the main thread."""
         for number in numbers:
@@ -60,9 +61,10 @@ class Interruption:
     def hold(self) -> None:
         """Marks the start of the teardown, which a first Ctrl-C does not interrupt."""
         self.holds = True
-        self.heed(signal.SIGINT)
+        self.install_handlers(signal.SIGINT)
 
-    def let_go(self) -> None:
+    def restore_handlers(self) -> None:
+        """Gives each signal the handler that it had before `install_handlers`."""
         while self._before:
             signal.signal(*self._before.popitem())
 
@@ -75,7 +77,7 @@ class Interruption:
             return
 
         if not self.holds:
-            if self._is_importing(frame):
+            if self._is_importing(frame):  # send the signal again shortly
                 threading.Timer(0.01, os.kill, (self._owner, number)).start()
                 return
             self.holds = not (self._repeats and number == signal.SIGINT)
@@ -99,14 +101,14 @@ class Interruption:
         return not self._import_deadline.passed
 
     def __enter__(self) -> Self:
-        self.heed(signal.SIGINT, *ENDS)
+        self.install_handlers(signal.SIGINT, *ENDS)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: object, trace: TracebackType | None
     ) -> None:
         if kind is not KeyboardInterrupt:
-            self.let_go()
+            self.restore_handlers()
             return
         # Protect the final output and the exit code. Python removes handlers while it shuts down, but
         # leaves ignored signals ignored.

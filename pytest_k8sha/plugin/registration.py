@@ -67,7 +67,7 @@ class Signals:
         self.session = session
         self._interruption = signals.Interruption(quiet=session.role == "worker", repeats=True)
         with suppress(ValueError):  # not the main thread: only that one can handle signals
-            self._interruption.heed(signal.SIGINT, *signals.ENDS)
+            self._interruption.install_handlers(signal.SIGINT, *signals.ENDS)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logfinish(self) -> None:
@@ -86,7 +86,7 @@ class Signals:
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self) -> None:
-        self._interruption.let_go()
+        self._interruption.restore_handlers()
 
     def _hold(self) -> None:
         if self.session.begun:

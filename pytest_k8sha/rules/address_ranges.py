@@ -114,23 +114,27 @@ def cluster_reader(cluster: Cluster) -> Reader:
 
     @cache
     def read(group: str, kind: str, name: str = "") -> list[Object]:
-        served = next(
-            (k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)),
-            None,
-        )
-        if served is None:
+        api_version = _served_version(cluster, group, kind)
+        if api_version is None:
             return []
 
-        cached = (
-            cluster.snapshot.cached(served.api_version, kind)
-            if cluster.only_read and not name
-            else None
-        )
-        return cached or cluster.resource(served.api_version, kind).list(
-            fields=f"metadata.name={name}" if name else None
-        )
+        if cluster.only_read and not name:
+            cached = cluster.snapshot.cached(api_version, kind)
+            if cached:
+                return cached
+
+        selector = f"metadata.name={name}" if name else None
+        return cluster.resource(api_version, kind).list(fields=selector)
 
     return read
+
+
+def _served_version(cluster: Cluster, group: str, kind: str) -> str | None:
+    """Returns the preferred apiVersion of a kind; None if the cluster does not serve it."""
+    for served in cluster.client.discovery.preferred:
+        if served.group == group and served.kind == kind:
+            return served.api_version
+    return None
 
 
 def manifest_reader(objects: Callable[[str, str], list[Object]]) -> Reader:
@@ -142,33 +146,43 @@ def manifest_reader(objects: Callable[[str, str], list[Object]]) -> Reader:
 
 def ranges_of(read: Reader, declared: Sequence[AddressRange] = ()) -> list[AddressRange]:
     """Returns the ranges that Kubernetes and the systems show. ``declared`` ones replace those with their purpose."""
-    ranges = [
-        *_kubernetes_ranges(read),
-        *(entry for source in ADDRESS_RANGES for entry in source.ranges(read)),
-    ]
-    assigned = {entry.purpose for entry in ranges if not entry.fallback}
-    replaced = {entry.purpose for entry in declared}
-    result = list(declared)
-    for entry in ranges:
-        is_used = entry.purpose not in replaced and not (
-            entry.fallback and entry.purpose in assigned
-        )
-        if is_used and not any(_contains(earlier, entry) for earlier in result):
-            result.append(entry)
-    return result
+    discovered = list(_kubernetes_ranges(read))
+    for source in ADDRESS_RANGES:
+        discovered.extend(source.ranges(read))
+
+    declared_purposes = {entry.purpose for entry in declared}
+    assigned_purposes = {entry.purpose for entry in discovered if not entry.fallback}
+
+    ranges = list(declared)
+    for entry in discovered:
+        if entry.purpose in declared_purposes:
+            continue
+        if entry.fallback and entry.purpose in assigned_purposes:
+            continue
+        if not any(_contains(earlier, entry) for earlier in ranges):
+            ranges.append(entry)
+    return ranges
 
 
 def memberships_of(read: Reader) -> list[Membership]:
-    return [membership for source in ADDRESS_RANGES for membership in source.memberships(read)]
+    """Returns the networks of clusters that the systems show this cluster to be in."""
+    memberships: list[Membership] = []
+    for source in ADDRESS_RANGES:
+        memberships.extend(source.memberships(read))
+    return memberships
 
 
 def _contains(outer: AddressRange, inner: AddressRange) -> bool:
     """Whether a range repeats another with the same purpose, or a part of it."""
-    return (
-        outer.purpose == inner.purpose
-        and bool(inner.networks)
-        and all(any(a[0] in b and a[-1] in b for b in outer.networks) for a in inner.networks)
-    )
+    if outer.purpose != inner.purpose or not inner.networks:
+        return False
+
+    for network in inner.networks:
+        first = network[0]
+        last = network[-1]
+        if not any(first in other and last in other for other in outer.networks):
+            return False
+    return True
 
 
 def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
@@ -176,11 +190,18 @@ def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
         for cidr in value_at(obj, "spec.cidrs") or ():
             yield AddressRange("services", cidr, f"ServiceCIDR {name_of(obj)}")
 
-    cidrs = (cidr for node in read("", "Node") for cidr in value_at(node, "spec.podCIDRs") or ())
-    nodes = [ip_network(cidr, strict=False) for cidr in cidrs]
-    ipv4 = collapse_addresses(network for network in nodes if isinstance(network, IPv4Network))
-    ipv6 = collapse_addresses(network for network in nodes if isinstance(network, IPv6Network))
-    for network in (*ipv4, *ipv6):
+    ipv4 = []
+    ipv6 = []
+    for node in read("", "Node"):
+        for cidr in value_at(node, "spec.podCIDRs") or ():
+            network = ip_network(cidr, strict=False)
+            if isinstance(network, IPv4Network):
+                ipv4.append(network)
+            else:
+                ipv6.append(network)
+
+    # collapse_addresses takes only one IP version at a time.
+    for network in (*collapse_addresses(ipv4), *collapse_addresses(ipv6)):
         yield AddressRange("pods", str(network), "podCIDRs of the nodes", fallback=True)
 
 

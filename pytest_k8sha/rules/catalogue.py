@@ -102,18 +102,17 @@ class CheckSpec:
         return SUITES.get(prefix, prefix.lower())
 
     def as_dict(self) -> dict[str, Any]:
-        fields = {
-            key: list(value) if isinstance(value, tuple) else value
-            for key, value in vars(self).items()
-        }
+        """Returns the description as JSON data, as records and ``k8sha catalog`` have it."""
+        fields: dict[str, Any] = {"id": self.id, "title": self.title, "suite": self.suite}
+        for key, value in vars(self).items():
+            fields[key] = list(value) if isinstance(value, tuple) else value
+
         del fields["fixtures"]
-        fields |= {
-            "severity": str(self.severity),
-            "impact": str(self.impact),
-            "on_manifests": bool(self.on_manifests),
-        }
+        fields["severity"] = str(self.severity)
+        fields["impact"] = str(self.impact)
+        fields["on_manifests"] = bool(self.on_manifests)
         fields["causes"] = [cause.as_dict() for cause in self.causes]
-        return {"id": self.id, "title": self.title, "suite": self.suite, **fields}
+        return fields
 
 
 def check(
@@ -134,7 +133,13 @@ def check(
     on_manifests: Callable[[Any], Iterable[Finding]] | None = None,
     needs_cluster: str = "",
 ) -> Callable[[F], F]:
-    """Declares a test function as a check.
+    """Declares a test function as a check, which gets a verdict and a place in the report::
+
+        @check("APP-WEB-001", "Every workload has two replicas", severity="high", impact="observe")
+        def test_replicas(cluster, judge):
+            for deployment in cluster.resource("apps/v1", "Deployment").list("shop"):
+                replicas = deployment["spec"]["replicas"]
+                judge.that(replicas >= 2, deployment, f"it has {replicas}", code="single-replica")
 
     ``id`` is SUITE-TOPIC-NUMBER and never changes; ``title`` is the promise, as a sentence that is true when the check
     passes; ``why`` is the consequence of a failure, ``remedy`` how to fix it. ``requires`` names capabilities (see
@@ -143,7 +148,7 @@ def check(
 
     ``causes`` give its failures a title and a place in the to-do list. ``reads`` lists the resources that a read-only
     check needs in the role of ``k8sha rbac``, as ``ingresses.networking.k8s.io``; those of its fixtures and of
-    ``requires`` are added. ``on_copy`` lets it run on a twin. ``on_manifests`` lets ``k8sha lint`` run it: the function
+    ``requires`` are added. ``on_copy`` lets it run on a copy. ``on_manifests`` lets ``k8sha lint`` run it: the function
     gets the manifests and yields findings. For a check of workloads that cannot run there, ``needs_cluster`` says what
     manifests lack, and the linter lists it as not checked.
 

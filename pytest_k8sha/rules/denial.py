@@ -139,7 +139,13 @@ def expect_denied(
     about: object = None,
     related: Sequence[object] = (),
 ) -> Iterator[None]:
-    """The request in the block must be denied by ``by`` (one of several, in a tuple), and by the object ``naming``.
+    """Records whether the request in the block is denied for the expected reason::
+
+        with expect_denied(judge, "the developer reads a neighbour's Secret", by="RBAC"):
+            tenant.developer.request("get", secret)
+
+    ``by`` is the authoriser or admission plugin that must deny it, or a tuple of several. ``naming`` is a part of the
+    name of the quota, policy or webhook.
 
     After such a denial the subject passes. After a success it fails, with ``allowed`` (or its return value) as the
     observation. Any other error, such as a 404, a 500, a time-out or a denial by another plugin, is

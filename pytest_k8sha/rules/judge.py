@@ -38,7 +38,14 @@ class Measure:
 
 @dataclass
 class Judge:
-    """Collects findings during one check and determines its verdict.
+    """Collects findings during one check and determines its verdict. A check gets it as the fixture ``judge``::
+
+        judge.control(bool(pods), "the namespace has pods")
+        for pod in pods:
+            if pod["spec"].get("hostNetwork"):
+                judge.failed(pod, "it uses the node's network", code="host-network")
+            else:
+                judge.passed(pod)
 
     A finding without a ``rule`` or ``remedy`` of its own gets those of the check.
     """
@@ -61,25 +68,17 @@ class Judge:
         """Records the findings of a rule."""
         for finding in findings:
             if finding.is_failed:
-                rule = finding.rule or self.rule
-                remedy = finding.remedy or self.remedy
-                finding = replace(
-                    finding, rule=rule, remedy=remedy, namespace=finding.namespace or self.namespace
-                )
-            else:  # a record keeps many of these, and needs little of each
-                name = finding.name if finding.verdict is Verdict.INCONCLUSIVE else ""
-                # The values in a code may name other teams, and only a failure needs them for its identity.
-                code = finding.code.partition(":")[0] if finding.is_inconclusive else finding.code
-                finding = Finding(
-                    finding.subject,
-                    finding.verdict,
-                    finding.seen,
-                    name=name,
-                    code="" if finding.is_passed else code,
-                    object=finding.object,
-                    related=finding.related,
-                )
-            self.findings.append(finding)
+                self.findings.append(self._with_defaults(finding))
+            else:
+                self.findings.append(_abridged(finding))
+
+    def _with_defaults(self, finding: Finding) -> Finding:
+        return replace(
+            finding,
+            rule=finding.rule or self.rule,
+            remedy=finding.remedy or self.remedy,
+            namespace=finding.namespace or self.namespace,
+        )
 
     def passed(self, subject: object, seen: str = "", **details: Unpack[Details]) -> None:
         """Records that the subject complies with the rule."""
@@ -190,21 +189,43 @@ class Judge:
 
 @dataclass
 class _ObjectJudge(Judge):
+    """The judge that `about` returns."""
+
     about: ObjectRef | None = None
     related: tuple[ObjectRef, ...] = ()
 
     def add(self, findings: Iterable[Finding]) -> None:
-        super().add(
-            finding if finding.subject == CONTROL else self._with_objects(finding)
-            for finding in findings
-        )
+        super().add(map(self._with_objects, findings))
 
     def _with_objects(self, finding: Finding) -> Finding:
+        if finding.subject == CONTROL:
+            return finding
+
         ref = finding.object or self.about or ObjectRef.for_name(finding.name or finding.subject)
-        related = dict.fromkeys(
-            other for other in (*self.related, *finding.related) if other != ref
-        )
-        return replace(finding, object=ref, related=tuple(related))
+        others = [other for other in (*self.related, *finding.related) if other != ref]
+        return replace(finding, object=ref, related=tuple(dict.fromkeys(others)))
+
+
+def _abridged(finding: Finding) -> Finding:
+    """Returns what a record keeps of a finding that did not fail. It has many of these, and needs little of each."""
+    name = ""
+    code = finding.code
+    if finding.is_passed:
+        code = ""
+    elif finding.is_inconclusive:
+        name = finding.name
+        # The values in a code may name other teams, and only a failure needs them for its identity.
+        code = code.partition(":")[0]
+
+    return Finding(
+        finding.subject,
+        finding.verdict,
+        finding.seen,
+        name=name,
+        code=code,
+        object=finding.object,
+        related=finding.related,
+    )
 
 
 def about(judge: Judge, obj: object, *related: object) -> Judge:

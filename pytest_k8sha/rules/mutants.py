@@ -85,7 +85,10 @@ class Spoil(BaseModel):
                     )
                 path.write_text(text.replace(self.find, self.replace))
             case "remove":
-                shutil.rmtree(path) if path.is_dir() else path.unlink()
+                if path.is_dir():
+                    shutil.rmtree(path)
+                else:
+                    path.unlink()
             case "age":
                 moment = path.stat().st_mtime - self.seconds
                 os.utime(path, (moment, moment))
@@ -138,18 +141,19 @@ class ExpectedFinding(BaseModel):
 
     def matches(self, name: str, code: str, text: str) -> bool:
         """Whether a failed finding with this object, cause code and text is the expected one."""
-        return (
-            _matches(self.object, name)
-            and any(
-                _matches(pattern, code) or _matches(f"{pattern}:*", code)
-                for pattern in self.code.split(" | ")
-            )
-            and all(value in text for value in self.contains)
-        )
+        if not _matches(self.object, name):
+            return False
+
+        codes = self.code.split(" | ")
+        if not any(_matches(each, code) or _matches(f"{each}:*", code) for each in codes):
+            return False
+        return all(value in text for value in self.contains)
 
 
 def _matches(pattern: str, text: str) -> bool:
-    return fnmatchcase(text, re.sub(r"[\[?]", r"[\g<0>]", pattern))
+    """Matches a pattern in which only ``*`` is special. Names such as ``containers[0]`` have brackets."""
+    escaped = re.sub(r"[\[?]", r"[\g<0>]", pattern)
+    return fnmatchcase(text, escaped)
 
 
 class Mutant(BaseModel):
@@ -263,42 +267,49 @@ def union(mutants: Sequence[Mutant]) -> Mutant:
 
     Raises ValueError when they contradict each other, since a finding could not be attributed.
     """
-    cluster: dict[str, Any] = {}
-    plan: dict[str, Any] = {}
+    first = mutants[0]
+    empty: dict[str, Any] = {"cluster": {}, "plan": {}, "files": {}, "contexts": {}}
+    empty |= {"checks": [], "spoil": [], "overlay": [], "faults": [], "options": []}
+    combined = first.model_copy(update=empty)
+
     for mutant in mutants:
-        for key, value in mutant.cluster.items():
-            if cluster.setdefault(key, value) != value:
-                raise ValueError(
-                    f"mutant {mutant.name}: {key} is {cluster[key]!r} in another one of {mutant.together}"
-                )
-
-        added = merge(plan, mutant.plan)
-        if merge(added, plan) != added:
-            raise ValueError(
-                f"mutant {mutant.name}: its plan contradicts another one of {mutant.together}"
-            )
-
-        plan = added
-        if mutant.patch or mutant.base != mutants[0].base:
+        _add_cluster_options(combined, mutant)
+        _add_plan(combined, mutant)
+        if mutant.patch or mutant.base != first.base:
             raise ValueError(f"mutant {mutant.name}: changes to the base cannot be shared")
 
-    return mutants[0].model_copy(
-        update={
-            "title": "; ".join(mutant.title for mutant in mutants),
-            "checks": sorted({check for mutant in mutants for check in mutant.checks}),
-            "cluster": cluster,
-            "plan": plan,
-            "spoil": [damage for mutant in mutants for damage in mutant.spoil],
-            "files": {name: text for mutant in mutants for name, text in mutant.files.items()},
-            "overlay": [manifest for mutant in mutants for manifest in mutant.overlay],
-            "faults": [fault for mutant in mutants for fault in mutant.faults],
-            "contexts": {
-                name: state for mutant in mutants for name, state in mutant.contexts.items()
-            },
-            "options": [option for mutant in mutants for option in mutant.options],
-            "name": mutants[0].together,
-        }
-    )
+        combined.checks += mutant.checks
+        combined.spoil += mutant.spoil
+        combined.overlay += mutant.overlay
+        combined.faults += mutant.faults
+        combined.options += mutant.options
+        combined.files |= mutant.files
+        combined.contexts |= mutant.contexts
+
+    combined.name = first.together
+    combined.title = "; ".join(mutant.title for mutant in mutants)
+    combined.checks = sorted(set(combined.checks))
+    return combined
+
+
+def _add_cluster_options(combined: Mutant, mutant: Mutant) -> None:
+    for key, value in mutant.cluster.items():
+        earlier = combined.cluster.setdefault(key, value)
+        if earlier != value:
+            raise ValueError(
+                f"mutant {mutant.name}: {key} is {earlier!r} in another one of {mutant.together}"
+            )
+
+
+def _add_plan(combined: Mutant, mutant: Mutant) -> None:
+    plan = merge(combined.plan, mutant.plan)
+
+    # Merging the earlier plan again changes something only if this mutant has replaced one of its values.
+    if merge(plan, combined.plan) != plan:
+        raise ValueError(
+            f"mutant {mutant.name}: its plan contradicts another one of {mutant.together}"
+        )
+    combined.plan = plan
 
 
 def load(paths: Iterable[Path]) -> dict[str, Mutant]:
@@ -306,11 +317,13 @@ def load(paths: Iterable[Path]) -> dict[str, Mutant]:
 
     Raises `FileProblems` with the validation errors of all files.
     """
-    files = (
-        file
-        for path in paths
-        for file in (sorted(path.rglob("*.yaml")) if path.is_dir() else [path])
-    )
+    files: list[Path] = []
+    for path in paths:
+        if path.is_dir():
+            files += sorted(path.rglob("*.yaml"))
+        else:
+            files.append(path)
+
     return _read({file: file.parent.name for file in files})
 
 
@@ -319,8 +332,11 @@ def of_system(system: System) -> dict[str, Mutant]:
     is the name of the system's package."""
     folder = system.fixtures / "mutants"
     package = system.package.rpartition(".")[2]
-    files = sorted(folder.rglob("*.yaml"))
-    return _read({file: package if file.parent == folder else file.parent.name for file in files})
+
+    suites_by_file = {}
+    for file in sorted(folder.rglob("*.yaml")):
+        suites_by_file[file] = package if file.parent == folder else file.parent.name
+    return _read(suites_by_file)
 
 
 def built_in() -> dict[str, Mutant]:
@@ -334,11 +350,11 @@ def built_in() -> dict[str, Mutant]:
 
 def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) -> dict[str, Mutant]:
     """Returns the mutants that name a read-only check."""
-    return {
-        name: m
-        for name, m in mutants.items()
-        if any(checks[c].impact is Impact.OBSERVE for c in m.checks)
-    }
+    selected = {}
+    for name, mutant in mutants.items():
+        if any(checks[check_id].impact is Impact.OBSERVE for check_id in mutant.checks):
+            selected[name] = mutant
+    return selected
 
 
 def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
@@ -353,7 +369,8 @@ def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
             problems += error.problems
             continue
 
-        mutant.name, mutant.suite = mutant.name or file.stem, mutant.suite or suite
+        mutant.name = mutant.name or file.stem
+        mutant.suite = mutant.suite or suite
         mutants[f"{mutant.suite}/{mutant.name}"] = mutant
 
     if problems:

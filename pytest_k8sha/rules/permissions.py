@@ -18,7 +18,8 @@ READING = ("get", "list", "watch")
 
 def of_group(names: str, group: str = "") -> tuple[str, ...]:
     """Returns several resources of one API group in the form that ``@check(reads=…)`` takes."""
-    return tuple(f"{name}.{group}" if group else name for name in names.split())
+    suffix = f".{group}" if group else ""
+    return tuple(name + suffix for name in names.split())
 
 
 EVERY_RUN = (
@@ -104,9 +105,13 @@ IMPERSONATED = ("users", "groups", "serviceaccounts")
 
 def reads_of(spec: CheckSpec) -> set[str]:
     """Returns what a check reads: its ``reads``, the kinds that it requires, and the resources of its fixtures."""
-    required = (need.removeprefix("kind:") for need in spec.requires if need.startswith("kind:"))
-    of_fixtures = (name for fixture in spec.fixtures for name in FIXTURES.get(fixture, ()))
-    return {*EVERY_RUN, *spec.reads, *required, *of_fixtures}
+    resources = {*EVERY_RUN, *spec.reads}
+    for need in spec.requires:
+        if need.startswith("kind:"):
+            resources.add(need.removeprefix("kind:"))
+    for fixture in spec.fixtures:
+        resources.update(FIXTURES.get(fixture, ()))
+    return resources
 
 
 def _read_rules() -> Iterator[ReadRule]:
@@ -128,10 +133,11 @@ def readable(suites: Collection[str]) -> dict[str, list[str]]:
     for rule in _read_rules():
         if set(rule.suites) & set(suites):
             resources.setdefault(rule.api_group, set()).update(rule.resources)
-    return {
-        group: ["*"] if "*" in resources[group] else sorted(resources[group])
-        for group in sorted(resources)
-    }
+
+    by_group = {}
+    for group, names in sorted(resources.items()):
+        by_group[group] = ["*"] if "*" in names else sorted(names)
+    return by_group
 
 
 def rules(

@@ -41,12 +41,12 @@ def built_in_ids() -> set[str]:
 
 def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
     """Returns the node id of each check in bundled suites. It reads them as text, which is faster than an import."""
-    paths = (path for folder in folders for path in sorted(folder.rglob("test_*.py")))
-    return {
-        id_: f"{path}::{name}"
-        for path in paths
-        for name, id_ in _TEST.findall(path.read_text("utf-8"))
-    }
+    nodes = {}
+    for folder in folders:
+        for path in sorted(folder.rglob("test_*.py")):
+            for name, check_id in _TEST.findall(path.read_text("utf-8")):
+                nodes[check_id] = f"{path}::{name}"
+    return nodes
 
 
 def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:
@@ -59,32 +59,45 @@ def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:
 
 @cache
 def _checks_by_id(installed: tuple[System, ...]) -> Mapping[str, tuple[System, CheckFunction]]:
-    reserved = set() if all(system.built_in for system in installed) else built_in_ids()
+    has_third_party = not all(system.built_in for system in installed)
+    reserved = built_in_ids() if has_third_party else set()
+
     checks: dict[str, tuple[System, CheckFunction]] = {}
     for system, function in CHECKS.items():
-        owner = f"the system {system.name}"
-        spec = spec_of(function)
-        if spec is None:
-            raise UsageError(
-                f"CHECKS of {owner} contains an item that is not a check",
-                value=getattr(function, "__name__", repr(function)),
-                remedy="decorate the function with @check",
-            )
+        check_id = _validated_id(system, function)
+        if check_id in reserved and not system.built_in:
+            raise _duplicate_id(check_id, system, "pytest-k8sha")
+        if check_id in checks:
+            other, _ = checks[check_id]
+            raise _duplicate_id(check_id, system, f"the system {other.name}")
 
-        if spec.id[:3] not in SUITES:
-            message = f"a check id of {owner} does not start with the prefix of a suite"
-            raise UsageError(message, value=spec.id, allowed=SUITES)
-
-        takes_built_in_id = spec.id in reserved and not system.built_in
-        if takes_built_in_id or spec.id in checks:
-            other = "pytest-k8sha" if takes_built_in_id else f"the system {checks[spec.id][0].name}"
-            raise UsageError(
-                f"two checks share an id: one of {other} and one of {owner}",
-                value=spec.id,
-                remedy=f"change the id in {system.package}, or uninstall that package",
-            )
-        checks[spec.id] = system, function
+        checks[check_id] = system, function
     return checks
+
+
+def _validated_id(system: System, function: CheckFunction) -> str:
+    spec = spec_of(function)
+    if spec is None:
+        raise UsageError(
+            f"CHECKS of the system {system.name} contains an item that is not a check",
+            value=getattr(function, "__name__", repr(function)),
+            remedy="decorate the function with @check",
+        )
+
+    if spec.id[:3] not in SUITES:
+        message = (
+            f"a check id of the system {system.name} does not start with the prefix of a suite"
+        )
+        raise UsageError(message, value=spec.id, allowed=SUITES)
+    return spec.id
+
+
+def _duplicate_id(check_id: str, system: System, first_owner: str) -> UsageError:
+    return UsageError(
+        f"two checks share an id: one of {first_owner} and one of the system {system.name}",
+        value=check_id,
+        remedy=f"change the id in {system.package}, or uninstall that package",
+    )
 
 
 def third_party_checks() -> dict[str, CheckFunction]:
@@ -99,29 +112,39 @@ def third_party_checks() -> dict[str, CheckFunction]:
 
 
 def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
-    """Returns the API groups that show whether the system of a check is on a cluster: those of the kinds that the check
-    requires, or else those that its system reads. Empty for a check of the core that requires no kind. With
-    ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported."""
+    """Returns the API groups that show whether the system of a check is on a cluster.
+
+    These are the groups of the kinds that the check requires, or else those that its system reads. Empty for a check of
+    the core that requires no kind. With ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported.
+    """
     from pytest_k8sha.clusters.capabilities import alternatives
 
-    groups = {group for need in spec.requires for group in alternatives(need)}
+    groups: set[str] = set()
+    for need in spec.requires:
+        groups.update(alternatives(need))
     if groups:
         return groups
 
-    required = {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}
-    if required:
-        return required
-    if function:
-        system = next(
-            (system for system in systems() if function.startswith(f"{system.package}.")), None
-        )
-    else:
-        system, _ = checks_by_id().get(spec.id, (None, None))
+    kinds = [need for need in spec.requires if need.startswith("kind:")]
+    if kinds:
+        return {kind.partition(".")[2] for kind in kinds}
 
+    system = _system_of(spec, function)
     if not system:
         return set()
-
     return {rule.api_group for rule in system.reads}
+
+
+def _system_of(spec: CheckSpec, function: str) -> System | None:
+    """Returns the system that provides a check; None for a check of the core."""
+    if not function:
+        system, _ = checks_by_id().get(spec.id, (None, None))
+        return system
+
+    for system in systems():
+        if function.startswith(f"{system.package}."):
+            return system
+    return None
 
 
 def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:

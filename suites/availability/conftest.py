@@ -112,7 +112,7 @@ def present(
     broken_workloads: BrokenWorkloads,
     judge: Judge,
 ) -> Inventory:
-    """The workloads for a trial. The check's findings list those that are excluded."""
+    """The healthy workloads, for an experiment. The check's findings list those that are excluded."""
     healthy = look_again(cluster)
     broken_workloads.judge_excluded(cluster, judge)
     return healthy
@@ -132,7 +132,7 @@ def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> 
 
 @pytest.fixture(scope="session")
 def demands(request: pytest.FixtureRequest) -> Mapping[str, TrialThreshold]:
-    """The threshold of each trial, by name: the defaults, overridden by ``--k8sha-objective``."""
+    """The threshold of each experiment, by name: the defaults, overridden by ``--k8sha-objective``."""
     from pytest_k8sha.faults.probes.traffic_thresholds import read
 
     config = request.config

@@ -47,33 +47,48 @@ class Receiver:
         url = self.url
         parts = [url.geturl(), url.password or "", url.fragment]
         if self.kind != "email":
-            segments = re.split(r"[/&=]", f"{url.path}/{url.query}")
-            parts += [
-                segment for segment in segments if not re.fullmatch(r"[a-z_-]{0,15}", segment)
-            ]
+            for segment in re.split(r"[/&=]", f"{url.path}/{url.query}"):
+                if not re.fullmatch(r"[a-z_-]{0,15}", segment):
+                    parts.append(segment)
 
-        return [form for part in parts if part for form in {part, unquote(part)}]
+        secrets: list[str] = []
+        for part in parts:
+            if part:
+                secrets += {part, unquote(part)}
+        return secrets
 
 
 def resolve(references: Iterable[str] = ()) -> list[Receiver]:
-    """The receivers of URLs, ``env:NAME`` and ``file:PATH``; without any, those of ``K8SHA_NOTIFY``. Sends nothing.
-    Raises `UsageError`."""
-    default = os.environ.get(VARIABLE, "").split()
-    expanded = (
-        default if default and reference == f"env:{VARIABLE}" else [reference]
-        for reference in references
-    )
-    sources = [source for group in expanded for source in group] or default
-    return list(
-        dict.fromkeys(
-            _parse(url, source if url != source else f"receiver {number}")
-            for number, source in enumerate(sources, 1)
-            for url in _urls(source)
-        )
-    )
+    """Returns the receivers of URLs, ``env:NAME`` and ``file:PATH``; without any, those of ``K8SHA_NOTIFY``.
+
+    Sends nothing. Raises `UsageError`.
+    """
+    receivers = []
+    for number, source in enumerate(_with_defaults(references), 1):
+        for url in _urls(source):
+            # A URL is a credential, so an error names it by its position.
+            label = f"receiver {number}" if url == source else source
+            receivers.append(_parse(url, label))
+
+    return list(dict.fromkeys(receivers))
+
+
+def _with_defaults(references: Iterable[str]) -> list[str]:
+    """Returns the references, with the entries of ``K8SHA_NOTIFY`` if there are none or if one names that variable."""
+    defaults = os.environ.get(VARIABLE, "").split()
+
+    sources = []
+    for reference in references:
+        # Unlike other variables, this one may itself hold `env:NAME` and `file:PATH`.
+        if defaults and reference == f"env:{VARIABLE}":
+            sources += defaults
+        else:
+            sources.append(reference)
+    return sources or defaults
 
 
 def _urls(reference: str) -> list[str]:
+    """Returns the URLs in the variable or file that a reference names, or else the reference itself."""
     prefix, _, name = reference.partition(":")
     if prefix not in {"env", "file"} or "://" in name:
         return [reference]
@@ -83,12 +98,11 @@ def _urls(reference: str) -> list[str]:
     except OSError as error:
         raise UsageError(f"the receivers in {name} cannot be read ({error.strerror})") from error
 
-    urls = [
-        url
-        for line in text.splitlines()
-        if not line.lstrip().startswith("#")
-        for url in line.split()
-    ]
+    urls = []
+    for line in text.splitlines():
+        if not line.lstrip().startswith("#"):
+            urls += line.split()
+
     if not urls:
         raise UsageError(
             f"{reference} is empty or not set",

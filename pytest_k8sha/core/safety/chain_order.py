@@ -49,19 +49,21 @@ def _foreign(links: list[Link]) -> set[int]:
     """Lines that are linked with no other one, although their neighbours by number or by position are linked."""
     hashes = {link.hash for link in links}
     parents = {link.prev for link in links}
-    isolated = {
-        link.number for link in links if link.prev not in hashes and link.hash not in parents
-    }
-    linked = {link.seq for link in links if link.number not in isolated}
-    bypassed = {
-        b.number
-        for a, b, c in zip([_START, *links], links, links[1:], strict=False)
-        if _follows(a, c)
-    }
-    return isolated & (
-        bypassed
-        | {link.number for link in links if linked & {link.seq - 1, link.seq, link.seq + 1}}
-    )
+    isolated = [link for link in links if link.prev not in hashes and link.hash not in parents]
+    isolated_numbers = {link.number for link in isolated}
+    linked_seqs = {link.seq for link in links if link.number not in isolated_numbers}
+
+    bypassed = set()
+    for before, link, after in zip([_START, *links], links, links[1:], strict=False):
+        if _follows(before, after):
+            bypassed.add(link.number)
+
+    foreign = set()
+    for link in isolated:
+        neighbours = {link.seq - 1, link.seq, link.seq + 1}
+        if link.number in bypassed or linked_seqs & neighbours:
+            foreign.add(link.number)
+    return foreign
 
 
 def _moves(in_file: list[Link], in_order: list[Link]) -> list[tuple[int, str]]:
@@ -84,9 +86,9 @@ def _gaps(in_order: list[Link], reported: list[int]) -> list[tuple[int, str]]:
     messages = []
     for before, link in pairwise([_START, *in_order]):
         missing = link.seq - before.seq - 1
-        removed = missing - max(
-            0, bisect_left(reported, link.number) - bisect_left(reported, before.number)
-        )
+        # A damaged or inserted line between the two stands in for a missing one.
+        between = bisect_left(reported, link.number) - bisect_left(reported, before.number)
+        removed = missing - max(0, between)
         if removed > 0:
             count = "1 line before it was" if removed == 1 else f"{removed:,} lines before it were"
             messages.append((link.number, f"{count} removed"))

@@ -93,6 +93,7 @@ def _path(text: str) -> str:
 
 
 def _message(text: str) -> str:
+    """Masks each word and quoted text of a message, unless it is known to be harmless."""
     previous = ""
 
     def redacted(part: re.Match[str]) -> str:
@@ -103,7 +104,9 @@ def _message(text: str) -> str:
         previous = part[0] if part[0] != "-" else ""
         if part["reference"]:
             return part[0]
-        if "://" in (content := part["word"] or part["quoted"]) and origin_of(content):
+
+        content = part["word"] or part["quoted"]
+        if "://" in content and origin_of(content):
             return _path(content)
         if is_argument or part["quote"]:
             return MASK
@@ -113,9 +116,9 @@ def _message(text: str) -> str:
             return content
         return MASK
 
-    return re.sub(
-        rf"{re.escape(MASK)}(?:[ ,:]+{re.escape(MASK)})+", MASK, _PART.sub(redacted, text)
-    )
+    masked = _PART.sub(redacted, text)
+    adjacent_masks = rf"{re.escape(MASK)}(?:[ ,:]+{re.escape(MASK)})+"
+    return re.sub(adjacent_masks, MASK, masked)
 
 
 def _is_harmless(text: str) -> bool:

@@ -186,44 +186,48 @@ class Guard:
                 value=str(self.ceiling),
                 remedy=f"allow it for this cluster by name: --k8sha-cluster {self.cluster}=…,ceiling={impact}",
             )
+
         if self.observer:
             self.observer.sending(identity, method, path, body)
-        if (
-            impact < Impact.EXERCISE
-            or method not in {"POST", "PATCH", "PUT"}
-            or not isinstance(body, dict)
-        ):
-            return Ticket(body)
 
-        target = Target.of(path)
-        creates = (
-            method == "POST" and not target.subresource and not target.name and "metadata" in body
-        )
-        applies = (
-            method == "PATCH"
-            and not target.subresource
-            and (query or {}).get("fieldManager")
-            and "kind" in body
-        )
-        if not creates and not (
-            applies and body.get("metadata", {}).get("labels", {}).get(LABEL_RUN) == self.run.id
-        ):
+        # Reviews and dry runs store nothing.
+        if impact < Impact.EXERCISE or not self._creates_own_object(method, path, query, body):
             return Ticket(body)
 
         stamped = self.stamp(body)
         if self.journal is None:
             return Ticket(stamped)
 
+        # A POST goes to the collection, while an apply already names the object.
         ref = ObjectRef.of(stamped)
+        object_path = path if method == "PATCH" else f"{path.split('?')[0]}/{escape(ref.name)}"
         entry = self.journal.intent(
             "object",
             cluster=self.cluster,
             uid=self.uid,
-            path=path if applies else f"{path.split('?')[0]}/{escape(ref.name)}",
+            path=object_path,
             kind=ref.kind,
             generate=body["metadata"].get("generateName", ""),
         )
         return Ticket(stamped, entry)
+
+    def _creates_own_object(
+        self, method: str, path: str, query: Mapping[str, Any] | None, body: Any
+    ) -> bool:
+        """Returns whether a write is a create, or a server-side apply of an object with this run's label."""
+        target = Target.of(path)
+        if not isinstance(body, dict) or target.subresource:
+            return False
+        if method == "POST":
+            return not target.name and "metadata" in body
+
+        is_apply = method == "PATCH" and (query or {}).get("fieldManager") and "kind" in body
+        if not is_apply:
+            return False
+
+        # An apply can also change an object of the user, which the cleanup must not delete.
+        labels = body.get("metadata", {}).get("labels", {})
+        return bool(labels.get(LABEL_RUN) == self.run.id)
 
     def settle(self, ticket: Ticket, method: str, path: str, answer: Any, *, refused: bool) -> None:
         """Records the response to an admitted request. ``refused``: the server rejected it, so nothing was created."""
@@ -263,9 +267,8 @@ class Guard:
     def _is_own(self, method: str, target: Target) -> bool:
         kind = (target.group, target.resource)
         if target.namespace:
-            return (*kind, f"{target.namespace}/{target.name}") in self.own or self.owns(
-                target.namespace
-            )
+            key = (*kind, f"{target.namespace}/{target.name}")
+            return key in self.own or self.owns(target.namespace)
         if kind == ("", "namespaces") and target.name:
             return self.owns(target.name)
         if method == "POST" and not target.name:

@@ -142,7 +142,7 @@ class Redactor:
 
     def __init__(self, secrets: Iterable[str | bytes] = ()) -> None:
         self._known = _Known()
-        # keys and most values repeat in each finding.
+        # Keys and most values repeat in each finding.
         self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)
         for secret in secrets:
             self.add(secret)
@@ -200,58 +200,60 @@ class Redactor:
         return value if secrets.masked(value) == value else MASK
 
     def _value(self, value: Any, *, in_secret: bool) -> Any:
+        """Redacts any JSON value. ``in_secret`` is true for the items of a SecretList."""
         if isinstance(value, str):
             return self.text(value)
         if isinstance(value, dict):
             return self._object(value, in_secret=in_secret)
         if isinstance(value, list):
-            # What follows an option such as --db-password is its value.
-            options = [
-                False,
-                *(
-                    isinstance(item, str) and item[:1] == "-" and is_credential(item)
-                    for item in value
-                ),
-            ]
-            return [
-                MASK if option and isinstance(item, str) else self._value(item, in_secret=in_secret)
-                for item, option in zip(value, options, strict=False)
-            ]
+            return self._list(value, in_secret=in_secret)
         if value is None or isinstance(value, bool):
             return value
+
+        # A number can be a known secret too.
         if self._known.masked(str(value)) != str(value):
             return MASK
         return value
 
+    def _list(self, items: list[Any], *, in_secret: bool) -> list[Any]:
+        clean = []
+        previous = None
+        for item in items:
+            # What follows an option such as --db-password is its value.
+            if isinstance(item, str) and _is_credential_option(previous):
+                clean.append(MASK)
+            else:
+                clean.append(self._value(item, in_secret=in_secret))
+            previous = item
+        return clean
+
     def _object(self, value: dict[str, Any], *, in_secret: bool) -> dict[str, Any]:
-        # The items of a SecretList carry no kind of their own.
         kind = value.get("kind")
-        listed = kind == "SecretList"
-        secret = kind == "Secret" or (in_secret and "metadata" in value)
-        variable = is_credential(str(value.get("name", "")))
+        # The items of a SecretList carry no kind of their own.
+        is_secret = kind == "Secret" or (in_secret and "metadata" in value)
+        # Such as the environment variable {"name": "DB_PASSWORD", "value": "..."}.
+        is_credential_variable = is_credential(str(value.get("name", "")))
+
         clean: dict[str, Any] = {}
-        text = self._cached_text
+        redact_text = self._cached_text
         for key, item in value.items():
-            if key == "stringData" or (secret and key == "data"):  # a patch of a Secret has no kind
+            # A patch of a Secret has no kind, but only a Secret has `stringData`.
+            if key == "stringData" or (is_secret and key == "data"):
                 item = dict.fromkeys(item, MASK) if isinstance(item, dict) else MASK
             elif key == _LAST_APPLIED:
                 item = self._last_applied(item)
-            elif (
-                isinstance(item, str)
-                and item
-                and (is_credential(key) or (variable and key == "value"))
-            ):
-                item = MASK
+            elif isinstance(item, str) and item:
+                if is_credential(key) or (is_credential_variable and key == "value"):
+                    item = MASK
 
-            name = text(key)
+            name = redact_text(key)
             while name in clean:
                 name += "'"  # two keys that became the same by masking both stay
 
-            clean[name] = (
-                text(item)
-                if type(item) is str
-                else self._value(item, in_secret=listed and key == "items")
-            )
+            if type(item) is str:
+                clean[name] = redact_text(item)
+            else:
+                clean[name] = self._value(item, in_secret=kind == "SecretList" and key == "items")
         return clean
 
     def _last_applied(self, item: Any) -> Any:
@@ -268,23 +270,31 @@ def is_credential(name: str) -> bool:
     return name.lower().replace("-", "").replace("_", "").endswith(_FIELDS)
 
 
+def _is_credential_option(argument: object) -> bool:
+    return isinstance(argument, str) and argument.startswith("-") and is_credential(argument)
+
+
 def _mask_json(text: str) -> str:
-    """Masks what stands in the braces after ``data`` and ``stringData`` of a Secret that is shown as JSON. Its values
-    are quoted, and may hold braces; where no end is found the rest goes as well."""
-    out: list[str] = []
-    at = 0
-    while start := _SECRET_JSON.search(text, at):
-        out += [text[at : start.end()], MASK, "}"]
-        brace = next(
-            (
-                match
-                for match in _QUOTED_OR_BRACE.finditer(text, start.end())
-                if match[0] in {"{", "}"}
-            ),
-            None,
-        )
-        at = brace.end() if brace and brace[0] == "}" else len(text)
-    return "".join([*out, text[at:]])
+    """Masks what stands in the braces after ``data`` and ``stringData`` of a Secret that is shown as JSON."""
+    pieces: list[str] = []
+    position = 0
+    while opening := _SECRET_JSON.search(text, position):
+        pieces += [text[position : opening.end()], MASK, "}"]
+        position = _after_closing_brace(text, opening.end())
+    return "".join([*pieces, text[position:]])
+
+
+def _after_closing_brace(text: str, start: int) -> int:
+    """Returns the position after the ``}`` that ends a Secret's data; the end of the text if that is uncertain.
+
+    The values are quoted, and may hold braces.
+    """
+    for match in _QUOTED_OR_BRACE.finditer(text, start):
+        if match[0] == "}":
+            return match.end()
+        if match[0] == "{":  # the data of a Secret has no nested object
+            break
+    return len(text)
 
 
 def _mask_yaml(text: str) -> str:

@@ -36,31 +36,46 @@ class Masks:
 
 
 def _of_others(maps: Iterable[Obj], pods: Iterable[Obj]) -> Iterator[str]:
+    """Yields the confidential values of ConfigMaps and pods."""
     for obj in (*maps, *pods):
-        pairs = [
-            *(obj.get("data") or {}).items(),
-            *(obj["metadata"].get("annotations") or {}).items(),
-        ]
-        spec = obj.get("spec") or {}
-        for group in ("initContainers", "containers", "ephemeralContainers"):
-            for container in spec.get(group) or []:
-                pairs += [
-                    (env["name"], env.get("value") or "") for env in container.get("env") or []
-                ]
-                yield from _arguments(container)
-        yield from (str(value) for name, value in pairs if _NAME.search(name))
+        data = obj.get("data") or {}
+        annotations = obj["metadata"].get("annotations") or {}
+        named_values = [*data.items(), *annotations.items()]
+
+        for container in _containers(obj.get("spec") or {}):
+            yield from _arguments(container)
+            for variable in container.get("env") or []:
+                named_values.append((variable["name"], variable.get("value") or ""))
+
+        for name, value in named_values:
+            if _NAME.search(name):
+                yield str(value)
+
+
+def _containers(spec: Obj) -> Iterator[Obj]:
+    for group in ("initContainers", "containers", "ephemeralContainers"):
+        yield from spec.get(group) or []
 
 
 def _arguments(container: Obj) -> Iterator[str]:
     """The words of a container's arguments, probes and hooks that have a digit or a capital. Events quote probes."""
-    handlers = [value for key, value in container.items() if key.endswith("Probe")]
-    texts = list(container.get("args") or [])
-    for handler in (container, *handlers, *(container.get("lifecycle") or {}).values()):
-        if isinstance(handler, dict):
-            request = handler.get("httpGet") or {}
-            texts += ((handler.get("exec") or handler).get("command") or [])[1:]
-            texts += [header.get("value") for header in request.get("httpHeaders") or []]
-            texts.append(request.get("path", "").partition("?")[2])
+    probes = [value for key, value in container.items() if key.endswith("Probe")]
+    hooks = (container.get("lifecycle") or {}).values()
 
+    texts = list(container.get("args") or [])
+    for handler in (container, *probes, *hooks):
+        if isinstance(handler, dict):
+            texts += _handler_texts(handler)
+
+    # Without the names of options. A path or the name of a variable is not confidential.
     tokens = re.findall(r"(?:--[\w.-]+=?|-\w)?([^\s=&;:@'\"]*)", " ".join(map(str, texts)))
     return (token for token in tokens if re.search(r"[\dA-Z]", token) and token[0] not in "/$")
+
+
+def _handler_texts(handler: Obj) -> list[Any]:
+    """Returns the arguments of the command of a container, probe or hook, and the headers and query of its request."""
+    command = (handler.get("exec") or handler).get("command") or []
+    request = handler.get("httpGet") or {}
+    headers = [header.get("value") for header in request.get("httpHeaders") or []]
+    query = request.get("path", "").partition("?")[2]
+    return [*command[1:], *headers, query]

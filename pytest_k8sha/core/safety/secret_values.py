@@ -63,11 +63,15 @@ class OutputMask:
         if not self._values or len(text) < MIN_SECRET:
             return text
 
-        whole_values = (re.escape(value) for value in self._values if value in text)
-        spans = [match.span() for pattern in whole_values for match in re.finditer(pattern, text)]
-        spans += [
-            (i, i + FRAGMENT) for i in range(len(text)) if text[i : i + FRAGMENT] in self._fragments
-        ]
+        spans = []
+        for value in self._values:
+            if value in text:
+                spans += [match.span() for match in re.finditer(re.escape(value), text)]
+
+        for start in range(len(text)):
+            if text[start : start + FRAGMENT] in self._fragments:
+                spans.append((start, start + FRAGMENT))
+
         return mask_spans(text, spans)
 
     @cached_property
@@ -104,23 +108,33 @@ def values_in(document: Any) -> Iterator[tuple[str, bytes]]:
             yield from values_in(item)
     if not isinstance(document, dict):
         return
+
     if "op" in document:
-        section, _, key = str(document.get("path")).lstrip("/").partition("/")
-        document = {section: {key: document.get("value")} if key else document.get("value")}
+        document = _as_merge_patch(document)
 
     for section in ("data", "stringData"):
         entries = document.get(section)
-        for key, value in entries.items() if isinstance(entries, dict) else ():
-            if value is not None and (document.get("type"), key) != _TOKEN_NAMESPACE:
-                yield (
-                    str(key),
-                    _decoded(str(value))
-                    if section == "data"
-                    else str(value).encode("utf-8", "replace"),
-                )
+        if not isinstance(entries, dict):
+            continue
+
+        for key, value in entries.items():
+            if value is None or (document.get("type"), key) == _TOKEN_NAMESPACE:
+                continue
+            if section == "data":
+                yield str(key), _decoded(str(value))
+            else:
+                yield str(key), str(value).encode("utf-8", "replace")
 
     for nested in ("items", "rows", "object"):
         yield from values_in(document.get(nested))
+
+
+def _as_merge_patch(step: dict[str, Any]) -> dict[str, Any]:
+    """Converts a step of a JSON patch whose path is ``/SECTION`` or ``/SECTION/KEY``."""
+    section, _, key = str(step.get("path")).lstrip("/").partition("/")
+    if key:
+        return {section: {key: step.get("value")}}
+    return {section: step.get("value")}
 
 
 def _decoded(value: str) -> bytes:

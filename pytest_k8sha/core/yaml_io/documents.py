@@ -85,15 +85,15 @@ def parse(
         builder = Builder()
         errors.append(FileProblem(path, 0, "", limits.OUT_OF_MEMORY))
 
-    for key, line, first in () if duplicate_keys else builder.duplicates:
-        problems.append(
-            FileProblem(path, line, str(key), f"this key is given twice (first on line {first})")
-        )
-
+    if not duplicate_keys:
+        for key, line, first in builder.duplicates:
+            message = f"this key is given twice (first on line {first})"
+            problems.append(FileProblem(path, line, str(key), message))
     problems += errors
-    documents = [
-        document for document in builder.documents if document is not None
-    ] or builder.documents[:1]
+
+    documents = [document for document in builder.documents if document is not None]
+    if not documents:
+        documents = builder.documents[:1]
     return [(document, builder.lines) for document in documents]
 
 

@@ -62,14 +62,15 @@ def load_text(
 
 
 def message_of(detail: Mapping[str, Any]) -> str:
+    """Returns the message for one of pydantic's errors."""
     message = str(detail["msg"]).removeprefix("Value error, ")
+
+    # With a character that only looks like a space or a colon, `key: value` is read as one string.
     wants_mapping = detail["type"] in {"dict_type", "model_type"}
-    if (
-        wants_mapping
-        and isinstance(detail["input"], str)
-        and (cause := odd_character(detail["input"]))
-    ):
-        return f"{message} ({cause})"
+    if wants_mapping and isinstance(detail["input"], str):
+        cause = odd_character(detail["input"])
+        if cause:
+            return f"{message} ({cause})"
     return message
 
 
@@ -97,10 +98,11 @@ def errors_of(
     error: ValidationError, describe: Callable[[Mapping[str, Any]], str] = message_of
 ) -> list[FieldError]:
     """Returns the field and the message of each validation error. An invalid key is reported under its own name."""
-    return [
-        (tuple(step for step in detail["loc"] if step != "[key]"), describe(detail))
-        for detail in error.errors()
-    ]
+    errors: list[FieldError] = []
+    for detail in error.errors():
+        field = tuple(step for step in detail["loc"] if step != "[key]")
+        errors.append((field, describe(detail)))
+    return errors
 
 
 def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
@@ -141,6 +143,7 @@ def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
 
 
 def _restore_keys(lines: Lines) -> None:
+    """Makes keys such as ``on`` and ``1.30`` strings again, in the mappings and in the tables of their lines."""
     names = {(id(mapping), key): text for mapping, key, text in lines.keys_as_written}
     for mapping in {id(mapping): mapping for mapping, _, _ in lines.keys_as_written}.values():
         for keyed in (mapping, lines.get(id(mapping), {})):
@@ -156,11 +159,12 @@ def _restore_keys(lines: Lines) -> None:
 
 
 def _is_misread(value: object, text: str, types: set[str]) -> bool:
+    """Returns whether a field of these types needs the scalar as it is written, instead of YAML's value."""
     numeric = not types.isdisjoint({"int", "float"})
     if isinstance(value, bool):
         return "bool" not in types and (numeric or not types.isdisjoint({"string", "path"}))
     if numeric:
-        # octal.
+        # YAML 1.1 reads a leading zero as octal.
         return isinstance(value, int) and text.lstrip("+-").isdigit() and int(text) != value
 
     return not types.isdisjoint({"string", "path"})

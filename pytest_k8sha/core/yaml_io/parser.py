@@ -239,9 +239,15 @@ def odd_character(text: str) -> str:
         return ""
 
     name = unicodedata.name(match[0]).lower()
-    remedy = "replace it with a colon and a space" if "colon" in name else "replace it with a space"
-    remedy = "remove it" if "zero" in name or "joiner" in name else remedy
-    return f"found {'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X}); {remedy}"
+    if "zero" in name or "joiner" in name:
+        remedy = "remove it"
+    elif "colon" in name:
+        remedy = "replace it with a colon and a space"
+    else:
+        remedy = "replace it with a space"
+
+    article = "an" if name[0] in "ei" else "a"
+    return f"found {article} {name} (U+{ord(match[0]):04X}); {remedy}"
 
 
 def _mark(line: int, column: int) -> yaml.Mark:

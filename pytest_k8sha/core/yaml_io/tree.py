@@ -122,12 +122,14 @@ class Node:
         return self.entries.get(str(step))
 
     def text(self, *names: str) -> str | None:
+        """Returns the string at this path, or None."""
         node = self.get(*names)
         if node is not None and isinstance(node.value, str):
             return node.value
         return None
 
     def number(self, *names: str) -> int | None:
+        """Returns the integer at this path, or None."""
         node = self.get(*names)
         if node and isinstance(node.value, int) and not isinstance(node.value, bool):
             return node.value
@@ -145,17 +147,21 @@ class Node:
 
     @property
     def entries(self) -> dict[str, Node]:
+        """The members of a mapping; nothing for any other value."""
         return self.value if isinstance(self.value, dict) else {}
 
     @property
     def members(self) -> list[Node]:
+        """The members of a list; nothing for any other value."""
         return self.value if isinstance(self.value, list) else []
 
     @property
     def texts(self) -> list[str]:
+        """The strings in a list."""
         return [m.value for m in self.members if isinstance(m.value, str)]
 
     def plain(self) -> Any:
+        """Returns the value without positions."""
         if isinstance(self.value, dict):
             return {name: node.plain() for name, node in self.value.items()}
         if isinstance(self.value, list):
@@ -163,8 +169,10 @@ class Node:
         return self.value
 
     def walk(self) -> Iterator[Node]:
+        """Yields this node and every node below it."""
         yield self
-        for node in self.value.values() if isinstance(self.value, dict) else self.members:
+        children = self.value.values() if isinstance(self.value, dict) else self.members
+        for node in children:
             yield from node.walk()
 
     @property

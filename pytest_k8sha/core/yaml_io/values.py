@@ -58,7 +58,7 @@ class Builder:
         self._anchors: dict[str, Any] = {}
         self._anchored_scalars: dict[str, Any] = {}
         self._written: dict[tuple[int, Any], str] = {}
-        # replaced and merged mappings, so that no other mapping gets their id.
+        # Replaced and merged mappings, so that no other mapping gets their id.
         self._kept: list[Any] = []
         self.documents: list[Any] = []
         self.lines = Lines()
@@ -82,7 +82,8 @@ class Builder:
                 return _MERGE
             scalar = self._scalar(event)
             if event.anchor is not None:
-                self._anchors[event.anchor], self._anchored_scalars[event.anchor] = scalar, event
+                self._anchors[event.anchor] = scalar
+                self._anchored_scalars[event.anchor] = event
             return scalar
         if kind is AliasEvent:
             return self._anchors[event.anchor]
@@ -125,6 +126,7 @@ class Builder:
         mapping |= explicit
 
     def _fill(self, mapping: dict[Any, Any], events: Iterator[Any]) -> None:
+        """Reads the entries of a mapping, up to its end."""
         lines: dict[Any, int] = {}
         merged: list[Any] = []
         while type(event := next(events)) is not MappingEndEvent:
@@ -133,17 +135,11 @@ class Builder:
                 problem = "found unhashable key: a mapping or a list is used as a key; is this a template?"
                 raise InvalidYaml(problem, event.start_mark)
 
-            value = self._value(value_event := next(events), events)
+            value_event = next(events)
+            value = self._value(value_event, events)
             if key is _MERGE:
                 self._kept.append(value)
-                merged += value if isinstance(value, list) else [value]
-                if not all(
-                    isinstance(source, dict)
-                    for source in (value if isinstance(value, list) else [value])
-                ):
-                    raise InvalidYaml(
-                        "expected a mapping or list of mappings for merging", event.start_mark
-                    )
+                merged += _merge_sources(value, event)
                 continue
 
             line = event.start_mark.line + 1
@@ -207,12 +203,20 @@ class Builder:
             ) from None
 
 
+def _merge_sources(value: Any, key_event: Any) -> list[Any]:
+    """Returns the mappings that the value of a merge key, ``<<``, refers to."""
+    sources = value if isinstance(value, list) else [value]
+    if not all(isinstance(source, dict) for source in sources):
+        problem = "expected a mapping or list of mappings for merging"
+        raise InvalidYaml(problem, key_event.start_mark)
+    return sources
+
+
 def _is_ambiguous(value: Any, event: Any) -> bool:
-    if (
-        not isinstance(value, int | float)
-        or type(event) is not ScalarEvent
-        or event.tag is not None
-    ):
+    """Returns whether a scalar without a tag became a boolean, or a number that prints differently, as 1.30 does."""
+    if not isinstance(value, int | float):
+        return False
+    if type(event) is not ScalarEvent or event.tag is not None:
         return False
     return isinstance(value, bool) or str(value) != event.value
 
