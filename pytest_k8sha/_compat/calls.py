@@ -91,6 +91,19 @@ def _gateway_on(cls: Any, path: Any) -> Any:
 gateway_on: Any = classmethod(_gateway_on)
 
 
+def admin_port_holds(self: Any, dst: Any, protocol: str, port: int) -> Any:
+    return _current("_compat.network_policies").port_holds(self, dst, protocol, port)
+
+
+def pods_in_holds(self: Any, pod: Any) -> bool:
+    in_namespace = self.namespace_selector.matches(pod.namespace.labels)
+    return bool(in_namespace and self.pod_selector.matches(pod.labels))
+
+
+def subject_holds(self: Any, endpoint: Any) -> Any:
+    return _current("_compat.network_policies").subject_holds(self, endpoint)
+
+
 def tenant_connections(
     init: Any,
     self: Any,

@@ -90,6 +90,11 @@ MEMBERS = {
         "Judge.skip": "skipped",
     },
     "rules.tenancy.access": {"Pair.everybodys": "granted_to_everybody"},
+    "rules.tenancy.network.admin": {
+        "AdminPort.holds": ":admin_port_holds",
+        "PodsIn.holds": ":pods_in_holds",
+        "Subject.holds": ":subject_holds",
+    },
     "rules.tenancy.network.connectivity_matrix": {"Table.saw": "result_of"},
     "rules.tenancy.network.tenant_connections": {
         "TenantConnections.__init__": ":tenant_connections"

@@ -903,6 +903,12 @@ NAMES = {
         "RANCHER_SYSTEM": "systems.rancher.namespace_managers:SYSTEM_ANNOTATION",
         "TREE": "systems.hnc.namespace_managers:DEPTH_SUFFIX",
     },
+    "rules.tenancy.network.admin": {
+        "deciding_rule": "_compat.network_policies:deciding_rule",
+        "default_action": "rules.tenancy.network.evaluate:default_action",
+        "evaluate": "_compat.network_policies:evaluate",
+        "side": "_compat.network_policies:side",
+    },
     "rules.tenancy.network.cases": {"Field": "PolicyTestBed"},
     "rules.tenancy.network.connectivity_matrix": {
         "Seen": "ProbeResult",
@@ -918,12 +924,14 @@ NAMES = {
         "blanket": "blanket_kind",
         "declared": "without_blanket_rules",
         "governed": "is_subject_to_policies",
+        "without_ip_blocks": "_compat.network_policies:without_ip_blocks",
     },
     "rules.tenancy.network.new_pods": {
         "TRY": "CONNECT_TIMEOUT",
         "arrive": "probe_ingress_at_start",
         "leave": "probe_egress_at_start",
     },
+    "rules.tenancy.network.pod_facts": {"of_port": "rules.tenancy.network.resolvers:of_port"},
     "rules.tenancy.network.policy_gaps": {
         "Door": "RuleRequirement",
         "Look": "LabelSet",
@@ -936,6 +944,9 @@ NAMES = {
         "start_failure": "clusters.helper_pods:start_failure",
         "trouble": "clusters.helper_pods:start_failure",
         "why": "clusters.helper_pods:status_summary",
+    },
+    "rules.tenancy.network.reachability": {
+        "is_for_everybody": "rules.tenancy.network.kubernetes_steps:is_for_everybody"
     },
     "rules.tenancy.network.survey": {
         "invite": "create_visitor_namespaces",

@@ -22,8 +22,8 @@ from pytest_k8sha.rules.tenancy.guests.pods import populate
 from pytest_k8sha.rules.tenancy.guests.session import opened
 from pytest_k8sha.rules.tenancy.leftovers import Remains, clean, remains
 from pytest_k8sha.rules.tenancy.network import unevaluated
-from pytest_k8sha.rules.tenancy.network.admin import default_action
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import default_action
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.rules.tenancy.network.rules import Rules

@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.network import unevaluated
-from pytest_k8sha.rules.tenancy.network.admin import default_action
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds, suspects
-from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, selects
+from pytest_k8sha.rules.tenancy.network.evaluate import (
+    default_action,
+    is_subject_to_policies,
+    selects,
+)
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.suites.tenancy.network_policies import tenant_pods

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy.network import timing, unevaluated
-from pytest_k8sha.rules.tenancy.network.admin import evaluate, without_blanket_allows
+from pytest_k8sha.rules.tenancy.network.admin import without_blanket_allows
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Expected, Route, holds
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Place, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.evaluate import without_blanket_rules
@@ -113,13 +113,9 @@ def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> l
 def _undeclared(
     survey: Survey, sources: Sequence[Place], targets: Sequence[Place]
 ) -> list[Opening]:
-    rules = narrow(survey)
+    narrowed = narrow(survey).evaluator()
     openings = _open(survey.rules, sources, targets)
-    return [
-        o
-        for o in openings
-        if not evaluate(rules.policies, rules.admin, o.source, o.target, o.protocol, o.port)
-    ]
+    return [o for o in openings if not narrowed.evaluate(o.source, o.target, o.protocol, o.port)]
 
 
 def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:

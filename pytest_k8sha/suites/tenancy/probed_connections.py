@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.kube.objects import is_serving, name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.tenancy.network import admin, client_pods, probe_pods, unevaluated
+from pytest_k8sha.rules.tenancy.network import client_pods, probe_pods, unevaluated
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod, namespaces_of
 from pytest_k8sha.rules.tenancy.network.reachability import is_visitor
@@ -188,7 +188,7 @@ def _judge(
     if any(visitor.port == target.port and is_visitor(source, visitor) for visitor in visitors):
         judge.skipped(subject, "the tenant expects this visitor")
     elif result.outcome.through:
-        decision = admin.evaluate(rules.policies, rules.admin, source, target.pod, TCP, target.port)
+        decision = rules.evaluator().evaluate(source, target.pod, TCP, target.port)
         policies = "as the policies allow" if decision else "although the policies forbid it"
         enforce = "make the network plugin enforce NetworkPolicies; check its own kinds of policies as well"
         text = f"open, {policies}: {'; '.join(decision.why)}"

@@ -14,13 +14,13 @@ from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.lint import tenancy_rules
 from pytest_k8sha.rules.tenancy.fixes.network import Isolation, isolate
 from pytest_k8sha.rules.tenancy.network import tenant_connections
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import is_for_everybody
 from pytest_k8sha.rules.tenancy.network.policy import policy_ref
 from pytest_k8sha.rules.tenancy.network.reachability import (
     Admission,
     Opening,
     Reachability,
     TenantPods,
-    is_for_everybody,
 )
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.suites.tenancy import controls

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import PLATFORM, UNASSIGNED, ObjectRef
-from pytest_k8sha.rules.tenancy.network import admin, port_ranges, unevaluated
+from pytest_k8sha.rules.tenancy.network import port_ranges, unevaluated
 from pytest_k8sha.rules.tenancy.network.addons import NETWORK_ADDONS
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
@@ -36,6 +36,7 @@ class _Network:
     def __init__(self, state: State) -> None:
         self.rules = state.network
         self.namespaces = {name_of(obj): Namespace.of(obj) for obj in state.snapshot["namespaces"]}
+        self.evaluator = self.rules.evaluator()
         self.policies: defaultdict[str, list[Policy]] = defaultdict(list)
         for policy in self.rules.policies:
             self.policies[policy.namespace].append(policy)
@@ -101,13 +102,8 @@ class _Network:
                         yield PortRange(entry.protocol, entry.port, entry.end_port or entry.port)
 
     def allowed(self, source: str, target: str, ports: Iterable[PortRange]) -> set[PortRange]:
-        policies = self.between(source, target)
         ends = (self.pods[source], self.pods[target])
-        return {
-            port
-            for port in ports
-            if admin.evaluate(policies, self.rules.admin, *ends, port.protocol, port.start)
-        }
+        return {port for port in ports if self.evaluator.evaluate(*ends, port.protocol, port.start)}
 
     def external(self, workload: str, direction: Direction) -> set[str]:
         """Returns a text for each IP block and port that is allowed outside the cluster; ``*`` if all are."""

@@ -6,15 +6,17 @@ a workload is closed only if no choice opens it, whatever the parts that are not
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.tenancy.network import pod_facts, witness
+from pytest_k8sha.rules.tenancy.network import pod_facts, resolvers, witness
 from pytest_k8sha.rules.tenancy.network.cluster_view import declared_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
     Comparison,
     Condition,
     Ports,
@@ -26,21 +28,31 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     assuming,
     atoms,
     negate,
+    port_segments,
 )
 from pytest_k8sha.rules.tenancy.network.connection_paths import Path, Stage, Tunnel
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
+from pytest_k8sha.rules.tenancy.network.evaluate import STRANGER
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolicies, not_isolated
-from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, NAME_LABEL, Direction
-from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange, ranges
-from pytest_k8sha.rules.tenancy.network.reachability import Admission, Opening, TenantPods, Workload
+from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction
+from pytest_k8sha.rules.tenancy.network.reachability import (
+    Admission,
+    AllowedPorts,
+    Opening,
+    Reason,
+    Result,
+    TenantPods,
+    Workload,
+)
 from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.addon_policies import AddonPolicies
+    from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
+    from pytest_k8sha.rules.tenancy.network.resolvers import Resolver
     from pytest_k8sha.rules.tenancy.network.witness import Witness
 
-STRANGER = Namespace("any-other-namespace", {NAME_LABEL: "any-other-namespace"})
 TOO_MANY = "the policies distinguish too many combinations of labels"
 
 
@@ -62,22 +74,8 @@ class Access(NamedTuple):
     rules: tuple[AllowRule, ...] = ()
 
 
-@dataclass
-class Result:
-    openings: list[Opening] = field(default_factory=list)
-    doubts: dict[Workload, list[str]] = field(default_factory=dict)
-    """Why further connections to a workload may be open."""
-
-    @property
-    def possibly_reached(self) -> set[Workload]:
-        return {
-            *self.doubts,
-            *(opening.target for opening in self.openings if not opening.declared),
-        }
-
-
 class AddonReachability:
-    """``directions`` are evaluated, and the other is left open."""
+    """Evaluates reachability where add-ons enforce policies. A direction that is not in ``directions`` is left open."""
 
     def __init__(
         self,
@@ -91,7 +89,10 @@ class AddonReachability:
         self._facts = addons.facts
         self._results: dict[tuple[str, str], Result] = {}
         self._targets: dict[str, dict[Path, list[Workload]]] = {}
-        self._stage, self._egress = cache(self._new_stage), cache(self._new_egress)
+
+        # Most namespaces and workloads have the same policies, and so the same conditions.
+        self._stage = cache(self._new_stage)
+        self._egress = cache(self._new_egress)
         self._answer = cache(_answer)
         self._condition = cache(lambda path: path.condition)
 
@@ -102,13 +103,10 @@ class AddonReachability:
         """Returns whether a running pod can connect to a port; None if that depends on something not evaluated."""
         namespace = source.pod.namespace
         path = self._complete(self._inbound(target), namespace, target, relabelled=False)
-        resolvers = (
-            pod_facts.of_namespace("source", namespace),
-            self._facts.of_workload("source", source),
+        path = path.assigned(
+            resolvers.of_namespace("source", namespace), self._facts.of_workload("source", source)
         )
-        answer = _answer(
-            assign(path.assigned(*resolvers).condition, pod_facts.of_port(protocol, port))
-        )
+        answer = _answer(assign(path.condition, resolvers.of_port(protocol, port)))
         return None if answer.doubts else answer.values is not None
 
     def between(self, source: TenantPods, target: TenantPods) -> Result:
@@ -142,9 +140,8 @@ class AddonReachability:
                 for workload in workloads:
                     path = self._complete(inbound, namespace, workload, relabelled=relabelled)
                     if path not in by_path:
-                        by_path[path] = self._accesses(
-                            path, path.assigned(in_namespace), source, namespace, visitors
-                        )
+                        own_path = path.assigned(in_namespace)
+                        by_path[path] = self._search(path, own_path, source, namespace, visitors)
 
                     accesses, doubts = by_path[path]
                     result.openings += [
@@ -155,8 +152,9 @@ class AddonReachability:
         return result
 
     def _new_stage(self, namespace: str, direction: Direction) -> Stage:
+        """Returns the decision of the network for the pods of a namespace."""
         if direction not in self._directions:
-            return Stage(((not_isolated(direction),),))
+            return _open_stage(direction)
 
         kubernetes = self._kubernetes
         variants: dict[str, Steps] = {}
@@ -164,10 +162,10 @@ class AddonReachability:
             variants.update(plugin.steps(namespace, direction, kubernetes))
 
         if not variants:
+            # No plugin has policies of its own, so those of Kubernetes apply as specified.
             ip_blocks = Unknown(IP_BLOCK) if self._addons.ip_block_in_doubt else True
-            variants[""] = kubernetes.steps(
-                direction, kubernetes.network_policies(namespace, direction, ip_blocks)
-            )
+            policies = kubernetes.network_policies(namespace, direction, ip_blocks)
+            variants[""] = kubernetes.steps(direction, policies)
 
         return Stage(tuple(variants.values()), tuple(variants))
 
@@ -180,59 +178,55 @@ class AddonReachability:
     def _inbound(self, target: Workload) -> Path:
         """Returns the decisions at a workload, for any source."""
         namespace = target.pod.namespace
-        resolvers = (
-            pod_facts.of_namespace("target", namespace),
+        facts = (
+            resolvers.of_namespace("target", namespace),
             self._facts.of_workload("target", target),
         )
-        ingress = self._stage(namespace.name, "Ingress").assigned(*resolvers)
+        ingress = self._stage(namespace.name, "Ingress").assigned(*facts)
+        if "Ingress" not in self._directions:
+            return Path(_open_stage("Egress"), ingress)
+
         proxies = []
         tunnel = None
-        for mesh in self._addons.meshes if "Ingress" in self._directions else ():
+        for mesh in self._addons.meshes:
             proxy = mesh.inbound(target)
-            if proxy:
-                steps = proxy.steps
-                if proxy.exists:
-                    why = f"{mesh.name} filters only TCP"
-                    not_tcp = Step(
-                        self._used_without_tcp(target, ingress), "allow", why, default=True
-                    )
-                    steps = not_tcp, Step(Ports(TCP, negated=True), "deny"), *steps
+            if not proxy:
+                continue
 
-                proxies.append(Stage((steps,)).assigned(*resolvers))
-                tunnel = (
-                    Tunnel(mesh.member, proxy.tunnel, proxy.always_tunnels)
-                    if proxy.tunnel
-                    else tunnel
-                )
+            steps = proxy.steps
+            if proxy.exists:
+                # A proxy lets all UDP and SCTP through. Only the ports in use are reported; see `UNFILTERED`.
+                in_use = self._used_without_tcp(target, ingress)
+                unfiltered = Step(in_use, "allow", f"{mesh.name} filters only TCP", default=True)
+                steps = unfiltered, Step(Ports(TCP, negated=True), "deny"), *steps
 
-        return Path(Stage(((not_isolated("Egress"),),)), ingress, tuple(proxies), tunnel)
+            proxies.append(Stage((steps,)).assigned(*facts))
+            if proxy.tunnel:
+                tunnel = Tunnel(mesh.member, proxy.tunnel, proxy.always_tunnels)
+
+        return Path(_open_stage("Egress"), ingress, tuple(proxies), tunnel)
 
     def _used_without_tcp(self, target: Workload, ingress: Stage) -> Condition:
         """Returns the UDP and SCTP ports that a container, a Service or an ingress rule names."""
-        services = self._addons.view.service_ports(target.pod)
-        numbers = {
-            *declared_ports(target.obj),
-            *((entry.get("protocol", TCP), n) for n, entry in services),
-        }
+        numbers = set(declared_ports(target.obj))
+        for number, entry in self._addons.view.service_ports(target.pod):
+            numbers.add((entry.get("protocol", TCP), number))
+
         ports = [Ports(protocol, number, number) for protocol, number in sorted(numbers)]
-        rules = (
-            step.when for steps in ingress.variants for step in steps if step.action == "allow"
-        )
-        ports += [
-            atom
-            for rule in rules
-            for atom in atoms(rule)
-            if isinstance(atom, Ports) and not atom.negated
-        ]
+        for steps in ingress.variants:
+            for step in steps:
+                if step.action == "allow":
+                    ports += _required_ports(step.when)
         return any_of(entry for entry in ports if entry.protocol != TCP)
 
     def _complete(
         self, inbound: Path, source: Namespace, target: Workload, *, relabelled: bool
     ) -> Path:
+        """Adds the egress of the source's namespace to the decisions at a workload."""
         egress = self._egress(source, target.pod.namespace, relabelled)
         return inbound._replace(egress=egress.assigned(self._facts.of_workload("target", target)))
 
-    def _accesses(
+    def _search(
         self,
         for_anybody: Path,
         path: Path,
@@ -240,102 +234,110 @@ class AddonReachability:
         namespace: Namespace,
         visitors: Condition,
     ) -> tuple[list[Access], list[str]]:
+        """Returns what the pods of a namespace reach along a path, and why they may reach more. ``for_anybody`` is the
+        same path before the source's namespace was filled in."""
         if path.condition is False:
             return [], []
 
-        groups: dict[
-            tuple[tuple[str, ...], Admission, bool], dict[tuple[str, ...], list[PortRange]]
-        ] = {}
-        rules: dict[object, dict[AllowRule, None]] = {}
+        found: dict[Reason, AllowedPorts] = defaultdict(AllowedPorts)
         doubts: dict[PortRange, list[str]] = {}
         reached: set[PortRange] = set()
-        segments = ranges(
-            PortRange(a.protocol, a.start, a.end)
-            for a in _atoms(path, visitors)
-            if isinstance(a, Ports)
-        )
-        for (own_path, is_visitor), names in self._sources(path, source, namespace, visitors):
-            for port in segments if names else [port for port in segments if port not in reached]:
-                at_port = pod_facts.of_port(port.protocol, port.start)
+        segments = port_segments(_atoms(path, visitors))
+        for names, resolve in self._sources(path, source, namespace, visitors):
+            own_path = path.assigned(resolve)
+            is_visitor = assign(visitors, resolve)
+            for port in segments:
+                if not names and port in reached:
+                    continue  # a new pod is reported only where no running pod gets through
+
+                at_port = resolvers.of_port(port.protocol, port.start)
                 condition = assign(self._condition(own_path), at_port)
-                answer = self._answer(all_of([condition, negate(assign(is_visitor, at_port))]))
-                doubts.setdefault(port, []).extend(answer.doubts)
-                declared = answer.values is None
-                values = self._answer(condition).values if declared else answer.values
+                undeclared = self._answer(all_of([condition, negate(assign(is_visitor, at_port))]))
+                doubts.setdefault(port, []).extend(undeclared.doubts)
+
+                # If the port is open, but only to visitors, then the connection is declared.
+                declared = undeclared.values is None
+                values = self._answer(condition).values if declared else undeclared.values
                 if values is None:
                     continue
                 if not declared:
                     reached.add(port)
 
                 steps = own_path.allowing(values, port)
-                admission, admitting = self._admission(for_anybody, port, steps[1:])
-                pods = tuple(names or [_new_pod(namespace, values)])
-                key = tuple(step.why for step in steps), admission, declared
-                rules.setdefault(key, {}).update(dict.fromkeys(admitting))
-                groups.setdefault(key, {}).setdefault(pods, []).append(port)
+                admission, rules = self._admission(for_anybody, port, steps[1:])
+                reason = Reason(tuple(step.why for step in steps), admission, declared)
+                pods = names or (_describe_new_pod(namespace, values),)
+                found[reason].add(pods, port, rules)
 
-        accesses = [
-            Access(pods, tuple(ports), *key, tuple(rules[key]))
-            for key, by_pods in groups.items()
-            for pods, ports in by_pods.items()
-        ]
-        return accesses, [
-            *dict.fromkeys(
-                doubt for port in doubts if port not in reached for doubt in doubts[port]
-            )
-        ]
+        # A doubt does not matter for a port that is certain to be open.
+        remaining: list[str] = []
+        for port, reasons in doubts.items():
+            if port not in reached:
+                remaining += reasons
+        return list(_accesses(found)), list(dict.fromkeys(remaining))
 
     def _sources(
         self, path: Path, source: TenantPods, namespace: Namespace, visitors: Condition
-    ) -> Iterator[tuple[tuple[Path, Condition], list[str]]]:
-        """Yields the running pods that the path treats alike, and then a new pod, which has no names."""
+    ) -> Iterator[tuple[tuple[str, ...], Resolver]]:
+        """Yields the names and the facts of the running pods that the path treats alike, and then those of a new pod,
+        which has no names."""
         comparisons = [atom for atom in _atoms(path, visitors) if isinstance(atom, Comparison)]
         alike: dict[tuple[Condition | None, ...], list[Workload]] = {}
         for workload in source.workloads:
             if workload.count and workload.pod.namespace.name == namespace.name:
-                key = (
-                    tuple(map(self._facts.of_workload("source", workload), comparisons))
-                    if comparisons
-                    else ()
-                )
-                alike.setdefault(key, []).append(workload)
+                resolve = self._facts.of_workload("source", workload)
+                results = tuple(resolve(comparison) for comparison in comparisons)
+                alike.setdefault(results, []).append(workload)
 
         for workloads in alike.values():
-            resolve = self._facts.of_workload("source", workloads[0])
-            yield (path.assigned(resolve), assign(visitors, resolve)), [*map(str, workloads)]
+            yield tuple(map(str, workloads)), self._facts.of_workload("source", workloads[0])
 
-        resolve = self._facts.of_new_pod(source.labels)
-        yield (path.assigned(resolve), assign(visitors, resolve)), []
+        yield (), self._facts.of_new_pod(source.labels)
 
     def _admission(
         self, path: Path, port: PortRange, allowing: Sequence[Step]
     ) -> tuple[Admission, list[AllowRule]]:
-        """``allowing`` are the steps at the target that allow the source."""
+        """Returns why the target's end allows a connection, and the rules that a remedy must change. ``allowing`` are
+        the steps at the target that allow the source."""
         if all(step.default for step in allowing):
             return "not isolated", []
 
-        stranger = pod_facts.of_namespace("source", STRANGER), self._facts.of_new_pod({})
+        wide = []
+        for stage in (path.ingress, *path.proxies):
+            for step in stage.variants[0]:
+                if step.rule and step.action == "allow" and self._admits_stranger(step.when, port):
+                    wide.append(step.rule)
 
-        def admits_stranger(condition: Condition) -> bool:
-            for resolve in (*stranger, pod_facts.of_port(port.protocol, port.start)):
-                condition = assign(condition, resolve)
-            return self._answer(condition).values is not None
-
-        steps = (step for stage in (path.ingress, *path.proxies) for step in stage.variants[0])
-        wide = [
-            step.rule
-            for step in steps
-            if step.rule and step.action == "allow" and admits_stranger(step.when)
-        ]
-        if admits_stranger(
-            self._condition(path._replace(egress=Stage(((not_isolated("Egress"),),))))
-        ):
+        at_target = path._replace(egress=_open_stage("Egress"))
+        if self._admits_stranger(self._condition(at_target), port):
             return "everybody", wide
-
         return "named", [step.rule for step in allowing if step.rule and step.rule not in wide]
+
+    def _admits_stranger(self, condition: Condition, port: PortRange) -> bool:
+        """Whether a new pod can satisfy the condition from a namespace that no policy names."""
+        condition = assign(condition, resolvers.of_namespace("source", STRANGER))
+        condition = assign(condition, self._facts.of_new_pod({}))
+        condition = assign(condition, resolvers.of_port(port.protocol, port.start))
+        return self._answer(condition).values is not None
+
+
+def _open_stage(direction: Direction) -> Stage:
+    steps = (not_isolated(direction),)
+    return Stage((steps,))
+
+
+def _required_ports(condition: Condition) -> list[Ports]:
+    return [atom for atom in atoms(condition) if isinstance(atom, Ports) and not atom.negated]
+
+
+def _accesses(found: Mapping[Reason, AllowedPorts]) -> Iterator[Access]:
+    for (why, admission, declared, _), allowed in found.items():
+        for pods, ports in allowed.by_pods.items():
+            yield Access(pods, tuple(ports), why, admission, declared, allowed.rules)
 
 
 def _answer(condition: Condition) -> Answer:
+    """Searches for a pod that satisfies the condition whatever its unknown parts are, and else for one that may."""
     try:
         values = witness.find(assuming(condition, unknown=False))
         if values is not None:
@@ -357,50 +359,36 @@ def _visitors(target: TenantPods) -> Condition:
     """Returns when a connection is that of a declared visitor."""
     alternatives = []
     for visitor in target.visitors:
-        pod = [
-            Comparison(Variable("source", "label", k), "in", (v,))
-            for k, v in visitor.labels.items()
-        ]
-        space = [
-            Comparison(Variable("source", "namespace label", k), "in", (v,))
-            for k, v in visitor.namespace.items()
-        ]
-        alternatives.append(all_of([Ports(TCP, visitor.port, visitor.port), *pod, *space]))
+        parts: list[Condition] = [Ports(TCP, visitor.port, visitor.port)]
+        for key, value in visitor.labels.items():
+            parts.append(Comparison(Variable("source", "label", key), "in", (value,)))
+        for key, value in visitor.namespace.items():
+            parts.append(Comparison(Variable("source", "namespace label", key), "in", (value,)))
+        alternatives.append(all_of(parts))
     return any_of(alternatives)
 
 
-def _atoms(path: Path, visitors: Condition) -> list[Condition]:
-    steps = [
-        step
-        for stage in (path.egress, path.ingress, *path.proxies)
-        for each in stage.variants
-        for step in each
-    ]
-    conditions = [visitors, path.tunnel.member if path.tunnel else False]
-    return [
-        *dict.fromkeys(
-            atom for each in (*conditions, *(step.when for step in steps)) for atom in atoms(each)
-        )
-    ]
+def _atoms(path: Path, visitors: Condition) -> list[Atom]:
+    return list(dict.fromkeys([*atoms(visitors), *path.atoms()]))
 
 
-def _new_pod(namespace: Namespace, values: Witness) -> str:
+def _describe_new_pod(namespace: Namespace, values: Witness) -> str:
+    """Says what the tenant must give a new pod, such as ``any new pod of shop with the label role=client``."""
     traits = []
-    for attribute, title in (
-        ("label", "the label"),
-        ("account label", "a service account with the label"),
-    ):
-        labels = [
-            f"{v.key}={value}"
-            for v, value in values.items()
-            if v.attribute == attribute and value is not None
-        ]
-        traits += [f"with {title} {', '.join(sorted(labels))}"] if labels else []
+    titles = {"label": "the label", "account label": "a service account with the label"}
+    for attribute, title in titles.items():
+        labels = []
+        for variable, value in values.items():
+            if variable.attribute == attribute and value is not None:
+                labels.append(f"{variable.key}={value}")
+        if labels:
+            traits.append(f"with {title} {', '.join(sorted(labels))}")
 
     for variable, value in values.items():
         if variable.attribute == "account" and value != "default":
             traits.append(f"with the service account {value}")
         elif variable.attribute == "mesh":
-            traits.append(f"{'without' if value is None else 'with'} the proxy of {variable.key}")
+            preposition = "without" if value is None else "with"
+            traits.append(f"{preposition} the proxy of {variable.key}")
 
     return f"any new pod of {namespace.name} {' and '.join(traits)}".rstrip()

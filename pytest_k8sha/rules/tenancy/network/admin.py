@@ -1,44 +1,34 @@
-"""AdminNetworkPolicy and BaselineAdminNetworkPolicy (``policy.networking.k8s.io/v1alpha1``), and ClusterNetworkPolicy,
-which replaces both.
+"""Parses AdminNetworkPolicy and BaselineAdminNetworkPolicy (``policy.networking.k8s.io/v1alpha1``), and
+ClusterNetworkPolicy, which replaces both.
 
-Admin policies are evaluated first, starting with the lowest ``priority``. The first matching rule allows, denies, or
-passes the connection to the NetworkPolicies. If those do not isolate the pod, the baseline applies. Each direction is
-evaluated separately (https://network-policy-api.sigs.k8s.io/api-overview/).
+Admin policies decide before NetworkPolicies, and the baseline after them; see `kubernetes_steps`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from ipaddress import ip_address, ip_network
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field, ValidationError, model_validator
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.rules.tenancy.network import cluster_policy
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Place, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import (
-    Decision,
-    Side,
-    exemption,
-    is_subject_to_policies,
-    judge,
-)
 from pytest_k8sha.rules.tenancy.network.policy import (
     DIRECTIONS,
-    NAME_LABEL,
     Cidr,
     Direction,
     IPBlock,
-    Policy,
     PortNumber,
     Protocol,
     Selector,
     Strict,
 )
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
 
 API_VERSION = "policy.networking.k8s.io/v1alpha1"
 KINDS = ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy")
@@ -49,11 +39,6 @@ Action = Literal["Allow", "Deny", "Pass"]
 class PodsIn(Strict):
     namespace_selector: Selector = Field(default_factory=Selector)
     pod_selector: Selector = Field(default_factory=Selector)
-
-    def holds(self, pod: Pod) -> bool:
-        return self.namespace_selector.matches(pod.namespace.labels) and self.pod_selector.matches(
-            pod.labels
-        )
 
 
 class Subject(Strict):
@@ -86,13 +71,6 @@ class Subject(Strict):
         selectors = (self.namespace_selector, self.pods.pod_selector if self.pods else None)
         return any(selector.particular for selector in selectors if selector)
 
-    def holds(self, endpoint: Place) -> bool:
-        if not isinstance(endpoint, Pod) or endpoint.host_network:
-            return False
-        if self.namespaces is not None:
-            return self.namespaces.matches(endpoint.namespace.labels)
-        return self.pods is not None and self.pods.holds(endpoint)
-
 
 class EgressPeer(Subject):
     networks: list[Cidr] | None = None
@@ -105,18 +83,6 @@ class EgressPeer(Subject):
         if self.networks is not None:
             return all(IPBlock.model_validate({"cidr": cidr}).particular for cidr in self.networks)
         return self.namespace_selector is None or super().particular
-
-    def holds(self, endpoint: Place) -> bool:
-        if self.networks is not None:
-            return any(
-                ip_address(endpoint.ip) in ip_network(cidr, strict=False) for cidr in self.networks
-            )
-
-        if self.nodes is not None:
-            # Node labels are not modelled, so only a selector for all nodes can be evaluated.
-            host = isinstance(endpoint, Address) or endpoint.host_network
-            return bool(endpoint.node) and host and self.nodes.everything
-        return super().holds(endpoint)
 
 
 class Numbered(Strict):
@@ -154,12 +120,6 @@ class AdminPort(Strict):
             return None
 
         return PortRange(ports.protocol, ports.start, ports.end)
-
-    def holds(self, dst: Place, protocol: str, port: int) -> bool:
-        numbers = self.numbers
-        if numbers:
-            return numbers.protocol == protocol and numbers.start <= port <= numbers.end
-        return isinstance(dst, Pod) and port in dst.number(str(self.named_port), protocol)
 
 
 class AdminIngress(Strict):
@@ -209,128 +169,36 @@ class AdminPolicy:
         raw_spec = obj.get("spec") or {}
         baseline = obj["kind"] == "BaselineAdminNetworkPolicy"
         if obj["kind"] == cluster_policy.KIND:
-            raw_spec, baseline = (
-                cluster_policy.as_admin_spec(raw_spec),
-                raw_spec.get("tier") == "Baseline",
-            )
+            baseline = raw_spec.get("tier") == "Baseline"
+            raw_spec = cluster_policy.as_admin_spec(raw_spec)
 
         try:
             spec = AdminSpec.model_validate(raw_spec)
         except ValidationError as error:
-            raise FileProblems(
-                FileProblem(
-                    path,
-                    0,
-                    ".".join(map(str, ("spec", *e["loc"]))),
-                    e["msg"].removeprefix("Value error, "),
-                )
-                for e in error.errors()
-            ) from error
+            problems = []
+            for detail in error.errors():
+                field = ".".join(map(str, ("spec", *detail["loc"])))
+                message = detail["msg"].removeprefix("Value error, ")
+                problems.append(FileProblem(path, 0, field, message))
+            raise FileProblems(problems) from error
 
         return cls(name_of(obj), spec, baseline, obj["kind"])
 
     def with_rules(self, keep: Callable[[Direction, AdminRule], AdminRule | None]) -> AdminPolicy:
-        """A copy in which ``keep`` has replaced or removed each rule."""
-        rules = {
-            d.lower(): [kept for rule in self.spec.rules(d) if (kept := keep(d, rule))]
-            for d in DIRECTIONS
-        }
-        return replace(self, spec=self.spec.model_copy(update=rules))
+        """Returns a copy in which ``keep`` has replaced or removed each rule."""
+        changes = {}
+        for direction in DIRECTIONS:
+            rules = [keep(direction, rule) for rule in self.spec.rules(direction)]
+            changes[direction.lower()] = [rule for rule in rules if rule]
+        return replace(self, spec=self.spec.model_copy(update=changes))
+
+    def only(self, direction: Direction) -> AdminPolicy:
+        """Returns a copy with the rules of only one direction."""
+        return self.with_rules(lambda side, rule: rule if side == direction else None)
 
     def __str__(self) -> str:
-        return f"{self.kind or ('BaselineAdminNetworkPolicy' if self.baseline else 'AdminNetworkPolicy')} {self.name}"
-
-
-def evaluate(
-    policies: Iterable[Policy],
-    admin: Iterable[AdminPolicy],
-    src: Place,
-    dst: Place,
-    protocol: str,
-    port: int,
-) -> Decision:
-    """As `pytest_k8sha.rules.tenancy.network.evaluate.evaluate`, with the administrator's policies."""
-    exempt = exemption(src, dst)
-    if exempt:
-        return Decision(allowed=True, why=(exempt,))
-
-    plain = list(policies)
-    tiers = list(admin)
-    sides = [
-        side(plain, tiers, direction, src, dst, protocol, port)
-        for direction in reversed(DIRECTIONS)
-    ]
-    deciding = [why for allowed, why in sides if not allowed] or [why for _, why in sides]
-    return Decision(allowed=all(allowed for allowed, _ in sides), why=tuple(deciding))
-
-
-def side(
-    plain: Sequence[Policy],
-    admin: Sequence[AdminPolicy],
-    direction: Direction,
-    src: Place,
-    dst: Place,
-    protocol: str,
-    port: int,
-) -> tuple[bool, str]:
-    """Returns whether one direction allows the connection, and the deciding policies. Ignores exemptions."""
-    subject = src if direction == "Egress" else dst
-    first = deciding_rule([a for a in admin if not a.baseline], direction, src, dst, protocol, port)
-    if first:
-        return first[0].action == "Allow", f"{direction.lower()}: {first[1]}"
-
-    below: Side = judge(plain, direction, src, dst, protocol, port)
-    if below.isolated or not is_subject_to_policies(subject):
-        return below.allowed, str(below)
-
-    last = deciding_rule([a for a in admin if a.baseline], direction, src, dst, protocol, port)
-    if last:
-        return last[0].action == "Allow", f"{direction.lower()}: {last[1]}"
-    return below.allowed, str(below)
-
-
-def deciding_rule(
-    tier: Sequence[AdminPolicy],
-    direction: Direction,
-    src: Place,
-    dst: Place,
-    protocol: str,
-    port: int,
-) -> tuple[AdminRule, str] | None:
-    """The first matching rule of one tier and its description; None if no rule matches or its action is Pass."""
-    subject, other = (src, dst) if direction == "Egress" else (dst, src)
-    for policy in sorted(tier, key=lambda policy: policy.spec.priority or 0):
-        if not policy.spec.subject.holds(subject):
-            continue
-
-        for number, rule in enumerate(policy.spec.rules(direction)):
-            matches = any(peer.holds(other) for peer in rule.peers)
-            if matches and (
-                not rule.ports or any(p.holds(dst, protocol, port) for p in rule.ports)
-            ):
-                text = f"{rule.action} by {policy}, rule {rule.name or number}"
-                return None if rule.action == "Pass" else (rule, text)
-    return None
-
-
-def default_action(
-    tier: Sequence[AdminPolicy], pod: Pod, direction: Direction
-) -> tuple[Action | None, str]:
-    """Returns the action of one tier on all ports between a pod and an arbitrary namespace, and the deciding rule.
-    Ignores a policy that the pod could escape by adding a label."""
-    name = "any-other-namespace"
-    other = Pod("any pod", Namespace(name, {NAME_LABEL: name}), "192.0.2.1")
-    covering = [
-        policy.with_rules(
-            lambda _, rule: rule.model_copy(update={"peers": []}) if rule.ports else rule
-        )
-        for policy in tier
-        if (selector := policy.spec.subject.pod_selector_in(pod.namespace))
-        and selector.keys <= pod.labels.keys()
-    ]
-    src, dst = (pod, other) if direction == "Egress" else (other, pod)
-    rule = deciding_rule(covering, direction, src, dst, TCP, 1)
-    return (rule[0].action, rule[1]) if rule else (None, "")
+        default_kind = "BaselineAdminNetworkPolicy" if self.baseline else "AdminNetworkPolicy"
+        return f"{self.kind or default_kind} {self.name}"
 
 
 def without_blanket_allows(admin: Iterable[AdminPolicy]) -> list[AdminPolicy]:

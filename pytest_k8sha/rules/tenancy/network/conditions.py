@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
-from pytest_k8sha.rules.tenancy.network.port_ranges import LAST, PROTOCOLS
+from pytest_k8sha.rules.tenancy.network.port_ranges import LAST, PROTOCOLS, PortRange, ranges
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Selector
@@ -93,13 +93,18 @@ Condition: TypeAlias = bool | Atom | Junction
 
 
 def _join(parts: Iterable[Condition], *, every: bool) -> Condition:
+    """Returns the simplest conjunction or disjunction of the parts. Stops at the first part that decides it."""
     kept: list[Condition] = []
     for part in parts:
         if part is every:
-            continue
+            continue  # true changes no conjunction, and false no disjunction
         if isinstance(part, bool):
             return part
-        kept += part.parts if isinstance(part, Junction) and part.every is every else (part,)
+
+        if isinstance(part, Junction) and part.every is every:
+            kept += part.parts
+        else:
+            kept.append(part)
 
     unique = tuple(dict.fromkeys(kept) if len(kept) > 1 else kept)
     if len(unique) > 1:
@@ -121,7 +126,7 @@ def negate(condition: Condition) -> Condition:
     if isinstance(condition, Junction):
         return Junction(not condition.every, tuple(map(negate, condition.parts)))
     if isinstance(condition, Unknown):
-        return condition
+        return condition  # the opposite of an unknown value is unknown
 
     return condition._replace(negated=not condition.negated)
 
@@ -167,12 +172,16 @@ def equals(end: End, attribute: Attribute, *values: str) -> Condition:
 
 def within(end: End, networks: Iterable[str], exceptions: Iterable[str] = ()) -> Condition:
     """Whether the address of an end is in a network and in no exception. Raises ValueError for an invalid CIDR."""
-    inside, outside = (
-        Comparison(Variable(end, "address"), "in", cidrs) if cidrs else False
-        for texts in (networks, exceptions)
-        for cidrs in [tuple(str(ip_network(text, strict=False)) for text in texts)]
-    )
-    return all_of([inside, negate(outside)])
+    inside = _in_networks(end, networks)
+    excepted = _in_networks(end, exceptions)
+    return all_of([inside, negate(excepted)])
+
+
+def _in_networks(end: End, networks: Iterable[str]) -> Condition:
+    cidrs = tuple(str(ip_network(text, strict=False)) for text in networks)
+    if not cidrs:
+        return False
+    return Comparison(Variable(end, "address"), "in", cidrs)
 
 
 def selected(selector: Selector | None, end: End, attribute: Attribute = "label") -> Condition:
@@ -187,11 +196,21 @@ def selected(selector: Selector | None, end: End, attribute: Attribute = "label"
     for expression in selector.match_expressions or ():
         variable = Variable(end, attribute, expression.key)
         values = tuple(expression.values or ())
-        negated = expression.operator in {"NotIn", "DoesNotExist"}
-        parts.append(Comparison(variable, "in" if values else "exists", values, negated))
+        operator: Operator = "in" if values else "exists"
+        parts.append(Comparison(variable, operator, values, expression.negated))
     return all_of(parts)
 
 
 def port_range(protocol: str | None, start: int = 1, end: int = LAST, name: str = "") -> Condition:
     """Ports of one protocol, or of all if it is None. A protocol without ports, such as ICMP, matches nothing."""
     return any_of(Ports(each, start, end, name) for each in PROTOCOLS if protocol in {None, each})
+
+
+def port_segments(conditions: Iterable[Condition]) -> list[PortRange]:
+    """Cuts all ports into ranges that each condition treats alike. Named ports must have been resolved before."""
+    named = []
+    for condition in conditions:
+        for atom in atoms(condition):
+            if isinstance(atom, Ports):
+                named.append(PortRange(atom.protocol, atom.start, atom.end))
+    return ranges(named)

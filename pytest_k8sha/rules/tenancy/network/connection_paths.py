@@ -5,22 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.rules.tenancy.network import pod_facts, witness
+from pytest_k8sha.rules.tenancy.network import witness
 from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
     Condition,
     Ports,
     Unknown,
     all_of,
     any_of,
     assign,
+    atoms,
     negate,
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
-from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed
+from pytest_k8sha.rules.tenancy.network.resolvers import of_port
+from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed, assign_steps
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.pod_facts import Resolver
     from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange
+    from pytest_k8sha.rules.tenancy.network.resolvers import Resolver
     from pytest_k8sha.rules.tenancy.network.witness import Witness
 
 
@@ -31,46 +34,42 @@ class Stage(NamedTuple):
     enforcers: tuple[str, ...] = ()
 
     def assigned(self, *resolvers: Resolver) -> Stage:
-        return self._replace(
-            variants=tuple(tuple(_assigned(steps, resolvers)) for steps in self.variants)
-        )
+        variants = tuple(assign_steps(steps, *resolvers) for steps in self.variants)
+        return self._replace(variants=variants)
 
     @property
     def condition(self) -> Condition:
-        conditions = [*dict.fromkeys(map(allowed, self.variants))]
+        """When the stage allows a connection. Where its variants disagree, that is unknown."""
+        conditions = list(dict.fromkeys(allowed(steps) for steps in self.variants))
         if len(conditions) == 1:
             return conditions[0]
+
         doubt = Unknown(f"which of these enforces the policies: {', '.join(self.enforcers)}")
-        return any_of([all_of(conditions), all_of([doubt, any_of(conditions)])])
+        all_allow = all_of(conditions)
+        some_allow = all_of([doubt, any_of(conditions)])
+        return any_of([all_allow, some_allow])
 
     def allowing(self, values: Witness, *resolvers: Resolver) -> Step:
         """Returns the step that allows a connection. The connection must be certain to pass."""
-        return next(
-            step
-            for step in _assigned(self.variants[0], resolvers)
-            if step.action == "allow"
-            and witness.substitute(step.when, values, others_absent=True) is True
-        )
+        steps = assign_steps(self.variants[0], *resolvers)
+        return next(step for step in steps if step.action == "allow" and _holds(step.when, values))
 
 
-def _assigned(steps: Steps, resolvers: tuple[Resolver, ...]) -> Iterator[Step]:
-    for step in steps:
-        when = step.when
-        for resolve in resolvers:
-            when = assign(when, resolve)
-        if when is not False:
-            yield step if when is step.when else step._replace(when=when)
-        if when is True:
-            return
+def _holds(condition: Condition, values: Witness) -> bool:
+    return witness.substitute(condition, values, others_absent=True) is True
 
 
 class Tunnel(NamedTuple):
+    """A port through which each ``member`` of a mesh can reach all others; see `InboundProxy.tunnel`."""
+
     member: Condition
     port: int
     always: bool
 
 
 class Path(NamedTuple):
+    """All stages that a connection must pass."""
+
     egress: Stage
     ingress: Stage
     proxies: tuple[Stage, ...] = ()
@@ -79,11 +78,22 @@ class Path(NamedTuple):
     def assigned(self, *resolvers: Resolver) -> Path:
         proxies = tuple(stage.assigned(*resolvers) for stage in self.proxies)
         tunnel = self.tunnel
-        for resolve in resolvers:
-            tunnel = tunnel and tunnel._replace(member=assign(tunnel.member, resolve))
-        return Path(
-            self.egress.assigned(*resolvers), self.ingress.assigned(*resolvers), proxies, tunnel
-        )
+        if tunnel:
+            for resolve in resolvers:
+                tunnel = tunnel._replace(member=assign(tunnel.member, resolve))
+
+        egress = self.egress.assigned(*resolvers)
+        ingress = self.ingress.assigned(*resolvers)
+        return Path(egress, ingress, proxies, tunnel)
+
+    def atoms(self) -> Iterator[Atom]:
+        """Yields the atoms of all conditions on the path."""
+        if self.tunnel:
+            yield from atoms(self.tunnel.member)
+        for stage in (self.egress, self.ingress, *self.proxies):
+            for steps in stage.variants:
+                for step in steps:
+                    yield from atoms(step.when)
 
     @property
     def condition(self) -> Condition:
@@ -96,16 +106,18 @@ class Path(NamedTuple):
             return network, False
 
         uses_tunnel = all_of([self.tunnel.member, Ports(TCP)])
-        tunnelled = all_of([uses_tunnel, assign(network, pod_facts.of_port(TCP, self.tunnel.port))])
-        return all_of([network, negate(uses_tunnel)]) if self.tunnel.always else network, tunnelled
+        tunnelled = all_of([uses_tunnel, assign(network, of_port(TCP, self.tunnel.port))])
+        if self.tunnel.always:
+            return all_of([network, negate(uses_tunnel)]), tunnelled
+        return network, tunnelled
 
     def allowing(self, values: Witness, port: PortRange) -> list[Step]:
         """Returns the step of each stage that allows a connection, which must be certain to pass."""
-        at_port = on_network = pod_facts.of_port(port.protocol, port.start)
+        at_port = on_network = of_port(port.protocol, port.start)
         if self.tunnel:
             direct = assign(self._deliveries()[0], at_port)
-            if witness.substitute(direct, values, others_absent=True) is not True:
-                on_network = pod_facts.of_port(TCP, self.tunnel.port)
+            if not _holds(direct, values):
+                on_network = of_port(TCP, self.tunnel.port)
 
         network = [stage.allowing(values, on_network) for stage in (self.egress, self.ingress)]
         return [*network, *(stage.allowing(values, at_port) for stage in self.proxies)]

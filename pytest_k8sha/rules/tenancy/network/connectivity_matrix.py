@@ -10,14 +10,15 @@ from functools import cached_property
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Place, Pod, Service
 from pytest_k8sha.rules.tenancy.network.evaluate import (
     OWN_NODE,
+    Evaluator,
     exemption,
     host_of,
     is_subject_to_policies,
 )
+from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
@@ -195,57 +196,66 @@ def _routes(
 def expect(
     policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]
 ) -> Promise:
+    """Returns what the policies specify for a single connection; see `promise_for`."""
+    return promise_for(Evaluator(policies, admin), cell, nodes)
+
+
+def promise_for(evaluator: Evaluator, cell: Cell, nodes: Sequence[Address]) -> Promise:
     """Returns what the policies specify for a connection. A Service address is translated to a backend before policies
-    apply. For a node port, the API does not define whether policies see the node or the backend, or whether the source
-    address is preserved, so there is an expectation only if all variants agree."""
+    apply, so there is an expectation only if all backends agree."""
+    promises = []
+    for backend, port in cell.ends:
+        connection = Connection(cell.source, backend, cell.protocol, port)
+        if cell.route is Route.NODE_PORT:
+            promises.append(_promise_through_node_port(evaluator, connection, cell, nodes))
+        else:
+            promises.append(_direct_promise(evaluator, connection))
 
-    def side(direction: Direction, source: Place, target: Place, number: int) -> tuple[bool, str]:
-        exempt = exemption(source, target)
-        if exempt:
-            return True, exempt
-        return above.side(policies, admin, direction, source, target, cell.protocol, number)
-
-    def at_backend(end: Place, port: int) -> Promise:
-        if cell.route is not Route.NODE_PORT:
-            decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
-            to_node = decision.why == (OWN_NODE,) and is_subject_to_policies(cell.source)
-            if (
-                to_node
-                and not above.side(
-                    policies, admin, "Egress", cell.source, end, cell.protocol, port
-                )[0]
-            ):
-                # Calico applies egress policies to it.
-                return Promise(Expected.UNDEFINED, decision.why)
-            return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
-
-        entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
-        egress = [
-            side("Egress", cell.source, end, port),
-            side("Egress", cell.source, entry_node, cell.port),
-        ]
-        ingress = [
-            side("Ingress", cell.source, end, port),
-            *(side("Ingress", node, end, port) for node in nodes),
-        ]
-        why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
-        if all(allowed for allowed, _ in (*egress, *ingress)):
-            return Promise(Expected.OPEN, why)
-        if not any(allowed for allowed, _ in egress) or not any(allowed for allowed, _ in ingress):
-            return Promise(Expected.BLOCKED, why)
-
-        return Promise(
-            Expected.UNDEFINED,
-            ("node ports: the API does not say whose address policies see", *why),
-        )
-
-    promises = [at_backend(end, port) for end, port in cell.ends]
-    if len({p.expected for p in promises}) == 1:
+    if len({promise.expected for promise in promises}) == 1:
         return promises[0]
 
-    return Promise(
-        Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why))
-    )
+    reasons = [reason for promise in promises for reason in promise.why]
+    return Promise(Expected.UNDEFINED, ("the backends differ", *reasons))
+
+
+def _direct_promise(evaluator: Evaluator, connection: Connection) -> Promise:
+    decision = evaluator.evaluate(*connection)
+    to_own_node = decision.why == (OWN_NODE,) and is_subject_to_policies(connection.source)
+    if to_own_node and not evaluator.side("Egress", connection).allowed:
+        # Calico applies egress policies to it.
+        return Promise(Expected.UNDEFINED, decision.why)
+    return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
+
+
+def _promise_through_node_port(
+    evaluator: Evaluator, to_backend: Connection, cell: Cell, nodes: Sequence[Address]
+) -> Promise:
+    """The API does not define whether policies see the node or the backend, or whether the source address is preserved,
+    so there is an expectation only if all variants agree."""
+
+    def decide(direction: Direction, connection: Connection) -> tuple[bool, str]:
+        exempt = exemption(connection.source, connection.target)
+        if exempt:
+            return True, exempt
+        side = evaluator.side(direction, connection)
+        return side.allowed, str(side)
+
+    entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
+    to_node = to_backend._replace(target=entry_node, port=cell.port)
+    from_nodes = [to_backend._replace(source=node) for node in nodes]
+    egress = [decide("Egress", variant) for variant in (to_backend, to_node)]
+    ingress = [decide("Ingress", variant) for variant in (to_backend, *from_nodes)]
+
+    why = tuple(dict.fromkeys(reason for _, reason in egress + ingress))
+    may_leave = [allowed for allowed, _ in egress]
+    may_enter = [allowed for allowed, _ in ingress]
+    if all(may_leave) and all(may_enter):
+        return Promise(Expected.OPEN, why)
+    if not any(may_leave) or not any(may_enter):
+        return Promise(Expected.BLOCKED, why)
+
+    undefined = "node ports: the API does not say whose address policies see"
+    return Promise(Expected.UNDEFINED, (undefined, *why))
 
 
 @dataclass

@@ -78,8 +78,8 @@ class Pod:
         )
 
     def at(self, ip: str) -> Pod:
-        """Returns a copy of the pod that uses another of its addresses."""
-        return replace(self, ip=ip)
+        """Returns the pod as it appears when it uses one of its addresses."""
+        return self if ip == self.ip else replace(self, ip=ip)
 
     def same(self, other: Place) -> bool:
         return isinstance(other, Pod) and (self.namespace.name, self.name) == (

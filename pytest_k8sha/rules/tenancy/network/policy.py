@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -79,17 +79,14 @@ class Requirement(Strict):
             raise ValueError(f"{self.operator} takes no values")
         return self
 
+    @property
+    def negated(self) -> bool:
+        """NotIn and DoesNotExist are the opposites of In and Exists, so both hold if the label is absent."""
+        return self.operator in {"NotIn", "DoesNotExist"}
+
     def holds(self, labels: Mapping[str, str]) -> bool:
-        values = self.values or []
-        match self.operator:
-            case "In":
-                return labels.get(self.key) in values
-            case "NotIn":
-                return labels.get(self.key) not in values  # also true if the label is absent
-            case "Exists":
-                return self.key in labels
-            case _:
-                return self.key not in labels
+        found = labels.get(self.key) in self.values if self.values else self.key in labels
+        return found != self.negated
 
     def __str__(self) -> str:
         return f"{self.key} {self.operator} {', '.join(self.values or [])}".rstrip()
@@ -245,12 +242,8 @@ class Policy(BaseModel):
 
     @property
     def peers(self) -> list[Peer]:
-        return [
-            peer
-            for direction in DIRECTIONS
-            for rule in self.rules(direction)
-            for peer in rule.peers
-        ]
+        rules = [*self.rules("Ingress"), *self.rules("Egress")]
+        return [peer for rule in rules for peer in rule.peers]
 
     @property
     def directions(self) -> set[str]:
@@ -260,6 +253,22 @@ class Policy(BaseModel):
         if not self.spec.egress:
             return {"Ingress"}
         return {"Ingress", "Egress"}
+
+    def with_rules(self, keep: Callable[[Rule], Rule | None]) -> Policy:
+        """Returns a copy in which ``keep`` has replaced or removed each rule. It isolates the same directions."""
+        # Without egress rules, the default of policyTypes would not isolate egress.
+        changes: dict[str, Any] = {"policy_types": sorted(self.directions)}
+        for direction in DIRECTIONS:
+            rules = [keep(rule) for rule in self.rules(direction)]
+            changes[direction.lower()] = [rule for rule in rules if rule]
+        return self._with_spec(changes)
+
+    def only(self, direction: Direction) -> Policy:
+        """Returns a copy that isolates only one direction."""
+        return self._with_spec({"policy_types": [direction]})
+
+    def _with_spec(self, changes: Mapping[str, Any]) -> Policy:
+        return self.model_copy(update={"spec": self.spec.model_copy(update=changes)})
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

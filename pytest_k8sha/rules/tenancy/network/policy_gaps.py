@@ -1,28 +1,33 @@
 """Finds the connections that policies allow between two endpoints, for all ports and labels that they name.
 
 No packets are sent. Probes listen on a few ports and have only the labels required of every tenant pod, so only static
-analysis finds what a rule opens on other ports or for other labels.
+analysis finds what a rule opens on other ports or for other labels. This module only collects the labels and ports that
+are worth trying; `evaluate` decides about each.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, UDP, NamedPort, Place, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminPort
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
+    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, AdminRule
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Rule, Selector
 
 USUAL = (TCP, 8080)
+"""The port to try if a rule names none."""
 OUTSIDE = "192.0.2.10"
 """An address in TEST-NET-1 (RFC 5737), which represents a peer outside the cluster."""
 
 LabelSet = dict[str, str]
-RuleRequirement = tuple[LabelSet, LabelSet, tuple[tuple[str, int | str], ...]]
+RulePorts = tuple[tuple[str, int | str], ...]
+"""Protocols, each with the number or the name of a port."""
+RuleRequirement = tuple[LabelSet, LabelSet, RulePorts]
 """The labels of the selected pod, the labels of the peer, and the ports."""
 
 
@@ -53,37 +58,40 @@ def allowed_connections(
 ) -> list[Opening]:
     """Returns every connection that the policies allow from ``source`` to ``target``, with the labels and ports that
     the rules of either side require. Existing labels of an endpoint are kept."""
-    relevant = [
-        policy
-        for policy in policies
-        if any(_in_namespace(policy, endpoint) for endpoint in (source, target))
-    ]
-    egress_options = with_admin_rules(
-        rule_requirements(relevant, source, "Egress"), admin, source, target, "Egress"
-    )
-    ingress_options = with_admin_rules(
-        rule_requirements(relevant, target, "Ingress"), admin, target, source, "Ingress"
-    )
-    allowed = []
-    for source_labels, egress_peer, egress_ports in egress_options:
-        for pod_labels, other, ingress_ports in ingress_options:
-            ports = dict.fromkeys((*egress_ports, *ingress_ports))
-            numbers = dict.fromkeys(
-                [USUAL[1], *(port for _, port in ports if isinstance(port, int))]
-            )
-            for protocol, port in ports:
-                # A pod's author chooses the number of a named port, so try those that the other side allows.
-                for number in numbers if isinstance(port, str) else [port]:
-                    named_ports = (
-                        (NamedPort(port, number, protocol),) if isinstance(port, str) else ()
-                    )
-                    src = _with_labels(source, {**source_labels, **other})
-                    dst = _with_labels(target, {**pod_labels, **egress_peer}, named_ports)
-                    decision = above.evaluate(relevant, admin, src, dst, protocol, number)
-                    if decision:
-                        allowed.append(Opening(src, dst, protocol, number, decision.why))
-                        break
+    relevant = [p for p in policies if _in_namespace(p, source) or _in_namespace(p, target)]
+    egress = rule_requirements(relevant, source, "Egress")
+    egress = with_admin_rules(egress, admin, source, target, "Egress")
+    ingress = rule_requirements(relevant, target, "Ingress")
+    ingress = with_admin_rules(ingress, admin, target, source, "Ingress")
+
+    evaluator = Evaluator(relevant, admin)
+    allowed: list[Opening] = []
+    for source_labels, target_as_peer, egress_ports in egress:
+        for target_labels, source_as_peer, ingress_ports in ingress:
+            client = _with_labels(source, {**source_labels, **source_as_peer})
+            server = _with_labels(target, {**target_labels, **target_as_peer})
+            allowed += _try_ports(evaluator, client, server, (*egress_ports, *ingress_ports))
     return list(dict.fromkeys(allowed))
+
+
+def _try_ports(
+    evaluator: Evaluator, source: Place, target: Place, ports: RulePorts
+) -> Iterator[Opening]:
+    """Yields an opening for each of the ports on which the connection is allowed."""
+    # A pod's author chooses the number of a named port, so try those that the other side allows.
+    numbers = [port for _, port in ports if isinstance(port, int)]
+    numbers_for_names = list(dict.fromkeys([USUAL[1], *numbers]))
+
+    for protocol, port in dict.fromkeys(ports):
+        for number in numbers_for_names if isinstance(port, str) else [port]:
+            server = target
+            if isinstance(port, str) and isinstance(target, Pod):
+                server = replace(target, ports=(NamedPort(port, number, protocol),))
+
+            decision = evaluator.evaluate(source, server, protocol, number)
+            if decision:
+                yield Opening(source, server, protocol, number, decision.why)
+                break
 
 
 def _in_namespace(policy: Policy, endpoint: Place) -> bool:
@@ -103,25 +111,25 @@ def rule_requirements(
         for labels in matching_labels(policy.spec.pod_selector):
             requirements.append((labels, {}, (USUAL,)))
             for rule in policy.rules(direction):
-                ports = tuple((entry.protocol, entry.port or USUAL[1]) for entry in rule.ports) or (
-                    USUAL,
-                )
-                # A podSelector alone matches only the policy's namespace, which has no pods of other tenants.
-                remote_peers = [
-                    peer
-                    for peer in rule.peers
-                    if peer.namespace_selector is not None or peer.ip_block is not None
-                ]
-                selectors = [peer.pod_selector for peer in remote_peers] if rule.peers else [None]
-                requirements += [
-                    (labels, other, ports)
-                    for selector in selectors
-                    for other in matching_labels(selector)
-                ]
+                ports = _ports_of(rule)
+                requirements += [(labels, peer, ports) for peer in _remote_peer_labels(rule)]
+    return _unique(requirements)
 
-    return [
-        option for number, option in enumerate(requirements) if option not in requirements[:number]
-    ]
+
+def _ports_of(rule: Rule) -> RulePorts:
+    if not rule.ports:
+        return (USUAL,)
+    return tuple((entry.protocol, entry.port or USUAL[1]) for entry in rule.ports)
+
+
+def _remote_peer_labels(rule: Rule) -> Iterator[LabelSet]:
+    """Yields the labels with which a peer outside the policy's namespace can match a rule."""
+    if not rule.peers:
+        yield {}
+    for peer in rule.peers:
+        # A podSelector alone matches only the policy's namespace, which has no pods of other tenants.
+        if peer.namespace_selector is not None or peer.ip_block is not None:
+            yield from matching_labels(peer.pod_selector)
 
 
 def with_admin_rules(
@@ -131,73 +139,94 @@ def with_admin_rules(
     other: Place,
     direction: Direction,
 ) -> list[RuleRequirement]:
-    """Adds the pod labels and ports that admin policies ask for. A label that matches a Pass rule or avoids a Deny rule
-    opens nothing by itself, so it is combined with each of the other requirements."""
+    """Adds the pod labels and ports that admin policies ask for to ``doors``, the result of `rule_requirements`."""
     allowing = list(doors)
-    combined = []
+    steering = []
+    for rule, requirement in _admin_requirements(admin, endpoint, other, direction):
+        labels, peer_labels, _ = requirement
+        if rule.action == "Allow":
+            allowing.append(requirement)
+        elif labels or peer_labels or rule.action == "Pass":
+            steering.append(requirement)
+
+    # A label that matches a Pass rule or avoids a Deny rule opens nothing by itself, so it is combined with each of the
+    # other requirements.
+    combined = [_combine(first, second) for second, first in product(steering, allowing)]
+    return _unique(allowing + combined, keep_last=True)
+
+
+def _admin_requirements(
+    admin: Sequence[AdminPolicy], endpoint: Place, other: Place, direction: Direction
+) -> Iterator[tuple[AdminRule, RuleRequirement]]:
+    """Yields what each rule requires, of the admin policies that select the endpoint's namespace."""
+    if not isinstance(endpoint, Pod):
+        return
+
     for policy in admin:
-        subject = (
-            policy.spec.subject.pod_selector_in(endpoint.namespace)
-            if isinstance(endpoint, Pod)
-            else None
-        )
-        for rule in policy.spec.rules(direction) if subject else ():
-            ports = tuple(port for entry in rule.ports or [] for port in _admin_ports(entry)) or (
-                USUAL,
-            )
-            selectors = (
-                [peer.pod_selector_in(other.namespace) for peer in rule.peers]
-                if isinstance(other, Pod)
-                else []
-            )
-            peers = [
-                {},
-                *(
-                    labels
-                    for selector in selectors
-                    if selector
-                    for labels in matching_labels(selector)
-                ),
-            ]
-            required = [
-                (pod_labels, peer, ports)
-                for pod_labels in matching_labels(subject)
-                for peer in peers
-            ]
-            if rule.action == "Allow":
-                allowing += required
-            else:
-                combined += [
-                    option for option in required if option[0] or option[1] or rule.action == "Pass"
-                ]
+        subject = policy.spec.subject.pod_selector_in(endpoint.namespace)
+        if subject is None:
+            continue
 
-    merged = [
-        (
-            {**pod_labels, **own_labels},
-            {**peer, **peer_labels},
-            tuple(dict.fromkeys((*ports, *admin_ports))),
-        )
-        for own_labels, peer_labels, admin_ports in combined
-        for pod_labels, peer, ports in allowing
-    ]
-    unique = {
-        (frozenset(o[0].items()), frozenset(o[1].items()), o[2]): o for o in (*allowing, *merged)
-    }
+        for rule in policy.spec.rules(direction):
+            ports = _admin_ports(rule)
+            for labels, peer in product(matching_labels(subject), _admin_peer_labels(rule, other)):
+                yield rule, (labels, peer, ports)
+
+
+def _admin_peer_labels(rule: AdminRule, other: Place) -> Iterator[LabelSet]:
+    yield {}
+    if not isinstance(other, Pod):
+        return
+
+    for peer in rule.peers:
+        selector = peer.pod_selector_in(other.namespace)
+        if selector:
+            yield from matching_labels(selector)
+
+
+def _admin_ports(rule: AdminRule) -> RulePorts:
+    if not rule.ports:
+        return (USUAL,)
+
+    ports: list[tuple[str, int | str]] = []
+    for entry in rule.ports:
+        if entry.numbers:
+            ports.append((entry.numbers.protocol, entry.numbers.start))
+        else:
+            ports += [(TCP, str(entry.named_port)), (UDP, str(entry.named_port))]
+    return tuple(ports)
+
+
+def _combine(first: RuleRequirement, second: RuleRequirement) -> RuleRequirement:
+    """Requires both. For the same label, the value of ``second`` wins."""
+    labels, peer_labels, ports = first
+    more_labels, more_peer_labels, more_ports = second
+    all_ports = tuple(dict.fromkeys(ports + more_ports))
+    return labels | more_labels, peer_labels | more_peer_labels, all_ports
+
+
+def _unique(
+    requirements: Iterable[RuleRequirement], *, keep_last: bool = False
+) -> list[RuleRequirement]:
+    """Drops duplicates. They can differ in the order of their labels, which messages show, hence ``keep_last``."""
+    unique: dict[object, RuleRequirement] = {}
+    for labels, peer_labels, ports in requirements:
+        key = frozenset(labels.items()), frozenset(peer_labels.items()), ports
+        if keep_last or key not in unique:
+            unique[key] = labels, peer_labels, ports
     return list(unique.values())
-
-
-def _admin_ports(entry: AdminPort) -> list[tuple[str, int | str]]:
-    if entry.numbers:
-        return [(entry.numbers.protocol, entry.numbers.start)]
-    return [(protocol, str(entry.named_port)) for protocol in (TCP, UDP)]
 
 
 def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
     """Yields labels that the selector matches, then a variant for each label in its expressions, matching or not."""
-    labels = dict(selector.match_labels or {}) if selector else {}
-    expressions = (selector.match_expressions or []) if selector else []
+    if selector is None:
+        yield {}
+        return
+
+    labels = dict(selector.match_labels or {})
+    expressions = selector.match_expressions or []
     for expression in expressions:
-        if expression.operator in {"In", "Exists"}:
+        if not expression.negated:
             labels.setdefault(expression.key, (expression.values or ["any"])[0])
 
     yield labels
@@ -206,10 +235,11 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
             yield {**labels, expression.key: value}
 
 
-def _with_labels(endpoint: Place, labels: LabelSet, ports: tuple[NamedPort, ...] = ()) -> Place:
+def _with_labels(endpoint: Place, labels: LabelSet) -> Place:
+    """Returns the endpoint with further labels, and without named ports."""
     if not isinstance(endpoint, Pod):
         return endpoint
-    return replace(endpoint, labels={**labels, **endpoint.labels}, ports=ports)
+    return replace(endpoint, labels={**labels, **endpoint.labels}, ports=())
 
 
 def _describe(endpoint: Place) -> str:

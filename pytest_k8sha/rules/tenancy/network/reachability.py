@@ -1,38 +1,40 @@
-"""Computes which workloads of a tenant another tenant's pods can reach, from the policies and the running pods. No
-packets are sent.
+"""Computes which workloads of a tenant another tenant's pods can reach, from the policies of Kubernetes and the running
+pods. No packets are sent.
 
 A tenant chooses the labels of its pods, so a connection is also open if a NetworkPolicy or an admin policy would admit
-a pod that the tenant could create.
+a pod that the tenant could create. `addon_reachability` gives the same `Result` under the policies of add-ons.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
-from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.tenancy.network import admin as above
-from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import (
-    Decision,
-    Side,
-    is_peer,
-    is_port,
-    selects,
-    without_ip_blocks,
+from pytest_k8sha.rules.tenancy.network import namespace_labels, resolvers
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Condition,
+    End,
+    Ports,
+    all_of,
+    any_of,
+    assign,
+    port_segments,
 )
-from pytest_k8sha.rules.tenancy.network.kubernetes_steps import ingress_rule
+from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Evaluator, selects
+from pytest_k8sha.rules.tenancy.network.kubernetes_steps import not_isolated, ports_match
 from pytest_k8sha.rules.tenancy.network.policy_gaps import rule_requirements, with_admin_rules
-from pytest_k8sha.rules.tenancy.network.port_ranges import PROTOCOLS, PortRange, in_words, ranges
-from pytest_k8sha.rules.tenancy.network.steps import AllowRule
+from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange, in_words, ranges
+from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import Visitor
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Peer, Policy
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
+    from pytest_k8sha.rules.tenancy.network.steps import AllowRule
 
 Admission = Literal["not isolated", "everybody", "named"]
 """Why the target's end is open: no policy isolates it, a rule admits pods of any namespace, or a rule names the
@@ -41,9 +43,7 @@ source's namespace."""
 
 EVERY_PORT = tuple(ranges([]))
 DIRECTIONS: tuple[Direction, ...] = ("Egress", "Ingress")
-NOT_SELECTED = tuple(
-    str(Side(direction, allowed=True, isolated=False, by=())) for direction in DIRECTIONS
-)
+NOT_SELECTED = tuple(not_isolated(direction).why for direction in DIRECTIONS)
 """Why a connection is allowed where no policy selects either end."""
 
 
@@ -94,6 +94,41 @@ class Opening:
         return in_words(self.ports)
 
 
+@dataclass
+class Result:
+    """What one tenant reaches of another."""
+
+    openings: list[Opening] = field(default_factory=list)
+    doubts: dict[Workload, list[str]] = field(default_factory=dict)
+    """Why further connections to a workload may be open."""
+
+    @property
+    def possibly_reached(self) -> set[Workload]:
+        undeclared = {opening.target for opening in self.openings if not opening.declared}
+        return {*self.doubts, *undeclared}
+
+
+class Reason(NamedTuple):
+    """Why a connection is allowed. Only connections with the same reason share an `Opening`, which has these fields."""
+
+    why: tuple[str, ...]
+    admission: Admission
+    declared: bool
+    ip_block: bool = False
+
+
+@dataclass
+class AllowedPorts:
+    """Collects the connections to one workload that are allowed for one `Reason`."""
+
+    by_pods: dict[tuple[str, ...], list[PortRange]] = field(default_factory=dict)
+    rules: tuple[AllowRule, ...] = ()
+
+    def add(self, pods: tuple[str, ...], port: PortRange, rules: Iterable[AllowRule]) -> None:
+        self.by_pods.setdefault(pods, []).append(port)
+        self.rules = tuple(dict.fromkeys((*self.rules, *rules)))
+
+
 class Reachability:
     """Evaluates reachability under a cluster's policies. ``address`` is an IP that a new pod could get."""
 
@@ -102,297 +137,273 @@ class Reachability:
     ) -> None:
         self.admin = list(admin)
         self.address = address
-        self._by_namespace = grouped((policy.namespace, policy) for policy in policies)
-        self._by_pod: dict[tuple[Pod, Direction], list[Policy]] = {}
+        self._policies = list(policies)
+        self._evaluator = Evaluator(self._policies, self.admin)
+        self._isolated: dict[tuple[Pod, Direction], bool] = {}
+        self._ports: dict[tuple[str, Direction], set[Condition]] = {}
+
+        # Shows which connections only an ipBlock allows.
+        self._without_ip_blocks: Evaluator | None = None
+        peers = (peer for policy in self._policies for peer in policy.peers)
+        if any(peer.ip_block for peer in peers):
+            self._without_ip_blocks = Evaluator(self._policies, self.admin, ip_blocks=False)
 
     def policies_of(self, namespace: str) -> list[Policy]:
-        return self._by_namespace.get(namespace, [])
+        return self._evaluator.policies_of(namespace)
 
     def only(self, direction: Direction) -> Reachability:
         """Returns a copy that evaluates only this direction and leaves the other open."""
-        policies = [
-            policy.model_copy(
-                update={"spec": policy.spec.model_copy(update={"policy_types": [direction]})}
-            )
-            for in_namespace in self._by_namespace.values()
-            for policy in in_namespace
-            if direction in policy.directions
-        ]
-        admin = [
-            policy.with_rules(lambda side, rule: rule if side == direction else None)
-            for policy in self.admin
-        ]
+        isolating = [policy for policy in self._policies if direction in policy.directions]
+        policies = [policy.only(direction) for policy in isolating]
+        admin = [policy.only(direction) for policy in self.admin]
         return Reachability(policies, admin, address=self.address)
 
-    @cached_property
-    def _by_selectors(self) -> Reachability | None:
-        """A copy in which no ipBlock matches pods; None if no policy has an ipBlock."""
-        policies = [
-            policy for in_namespace in self._by_namespace.values() for policy in in_namespace
-        ]
-        if not any(peer.ip_block for policy in policies for peer in policy.peers):
-            return None
-        return Reachability(without_ip_blocks(policies), self.admin, address=self.address)
+    def evaluate(self, source: Pod, target: Pod, port: PortRange) -> Decision:
+        """Returns whether the source reaches any address of the target."""
+        return _evaluate_each_family(self._evaluator, source, target, port)
+
+    def between(self, source: TenantPods, target: TenantPods) -> Result:
+        return Result(list(self.openings(source, target)))
+
+    def after_relabelling(
+        self, source: TenantPods, namespace: Namespace, target: TenantPods
+    ) -> set[Workload]:
+        """Returns the workloads that the source may reach if it changes the labels of one of its namespaces."""
+        policies = []
+        for target_namespace in target.namespaces:
+            policies += self.policies_of(target_namespace.name)
+
+        selectors = namespace_labels.selectors(policies, self.admin)
+        if not selectors:
+            return set()
+
+        variants = namespace_labels.relabelled(source, namespace, selectors)
+        return self.between(variants, target).possibly_reached
 
     def openings(self, source: TenantPods, target: TenantPods) -> Iterator[Opening]:
         """Yields the openings through which pods of ``source`` reach workloads of ``target``."""
-        may_enter: dict[tuple[int, ...], bool] = {}
+        # Most tenants are isolated from each other. That shows without trying any pod or port.
+        by_namespace: dict[str, Condition] = {}
         for workload in target.workloads:
-            policies = tuple(map(id, self._isolating(workload.pod)))
-            if policies not in may_enter:
-                may_enter[policies] = self._may_enter(source, workload.pod)
-            if may_enter[policies] and self._may_leave(source, workload.pod):
-                yield from self._openings(source, target, workload)
+            pod = workload.pod
+            if pod.namespace.name not in by_namespace:
+                by_namespace[pod.namespace.name] = self._when_reached(source, pod.namespace)
 
-    def _openings(
+            if _may_hold_for(by_namespace[pod.namespace.name], pod):
+                yield from self._openings_into(source, target, workload)
+
+    def _when_reached(self, source: TenantPods, target: Namespace) -> Condition:
+        """Returns when any pod of a tenant, whether running or new, can connect to a pod of a namespace."""
+        alternatives = []
+        for namespace in source.namespaces:
+            ingress = self._evaluator.condition(target, "Ingress")
+            ingress = assign(ingress, resolvers.of_namespace("source", namespace))
+            if ingress is False:
+                continue
+
+            egress = self._evaluator.condition(namespace, "Egress")
+            egress = assign(egress, resolvers.of_namespace("target", target))
+            alternatives.append(all_of([ingress, egress]))
+
+        condition = any_of(alternatives)
+        if isinstance(condition, bool) or not self._without_ip_blocks:
+            return condition
+
+        addresses = {self.address}
+        for workload in source.workloads:
+            addresses.update((workload.pod.ip, *workload.pod.ips))
+        return _at_any_address(condition, "source", addresses)
+
+    def _openings_into(
         self, source: TenantPods, target: TenantPods, workload: Workload
     ) -> Iterator[Opening]:
         running = [existing for existing in source.workloads if existing.count]
-        selected = self._isolating(workload.pod) or any(
-            self._isolating(existing.pod, "Egress") for existing in running
-        )
-        # fast path for pods without policies.
-        if running and not (self.admin or selected or target.visitors):
+        if running and not target.visitors and self._has_no_policy(running, workload):
+            # The result is that of the search, which takes long on a large cluster without policies.
             names = tuple(map(str, running))
             yield Opening(source.name, names, workload, EVERY_PORT, NOT_SELECTED, "not isolated")
             return
 
-        segments = self._segments(source, target, workload.pod)
+        for reason, allowed in self._search(source, target, workload.pod).items():
+            pods_by_ports = grouped(
+                (tuple(ports), pods[0]) for pods, ports in allowed.by_pods.items()
+            )
+            for ports, pods in pods_by_ports.items():
+                yield Opening(source.name, tuple(pods), workload, ports, *reason, allowed.rules)
+
+    def _has_no_policy(self, sources: Iterable[Workload], target: Workload) -> bool:
+        if self.admin or self._is_isolated(target.pod, "Ingress"):
+            return False
+        return not any(self._is_isolated(source.pod, "Egress") for source in sources)
+
+    def _is_isolated(self, pod: Pod, direction: Direction) -> bool:
+        key = pod, direction
+        if key not in self._isolated:
+            policies = self.policies_of(pod.namespace.name)
+            self._isolated[key] = any(
+                direction in policy.directions and selects(policy, pod) for policy in policies
+            )
+        return self._isolated[key]
+
+    def _search(
+        self, source: TenantPods, target: TenantPods, server: Pod
+    ) -> dict[Reason, AllowedPorts]:
+        """Tries each pod of the source on each port of ``server``, which is a pod of the target."""
+        segments = self._segments(source, target, server)
+        found: dict[Reason, AllowedPorts] = defaultdict(AllowedPorts)
         reached: set[PortRange] = set()
-        reached_by_address: set[PortRange] = set()
-        groups: dict[tuple[tuple[str, ...], Admission, bool, bool], dict[str, list[PortRange]]] = {}
-        rules: dict[object, dict[AllowRule, None]] = {}
-        for name, pod in self._sources(source, workload.pod):
-            if pod.name == "" and reached.issuperset(segments):
-                break  # earlier pods already reach every port
+        reached_by_ip_block: set[PortRange] = set()
+        for name, pod in self._sources(source, server):
+            # Every running pod is reported, but a new pod only where it reaches more than the pods before it.
+            is_new = pod.name == ""
+            if is_new and reached.issuperset(segments):
+                break
 
             for port in segments:
-                if pod.name == "" and port in reached:
+                if is_new and port in reached:
                     continue
 
-                decision = self.evaluate(pod, workload.pod, port)
+                decision = self.evaluate(pod, server, port)
                 if not decision:
                     continue
 
-                declared = any(
-                    port == (TCP, v.port, v.port) and is_visitor(pod, v) for v in target.visitors
-                )
-                ip_block = bool(
-                    self._by_selectors and not self._by_selectors.evaluate(pod, workload.pod, port)
-                )
-                if ip_block and pod.name == "" and port in reached_by_address:
+                ip_block = self._needs_ip_block(pod, server, port)
+                if ip_block and is_new and port in reached_by_ip_block:
                     continue
-                if not declared:
-                    (reached_by_address if ip_block else reached).add(port)
 
-                admission, admitting = self._admission(pod, workload.pod, port)
-                key = decision.why, admission, declared, ip_block
-                rules.setdefault(key, {}).update(dict.fromkeys(admitting))
-                groups.setdefault(key, {}).setdefault(name, []).append(port)
+                declared = _is_declared(target.visitors, pod, port)
+                if ip_block and not declared:
+                    reached_by_ip_block.add(port)
+                elif not declared:
+                    reached.add(port)
 
-        for key, ports_by_pod in groups.items():
-            pods_by_ports = grouped((tuple(ports), name) for name, ports in ports_by_pod.items())
-            for same_ports, pods in pods_by_ports.items():
-                yield Opening(
-                    source.name, tuple(pods), workload, same_ports, *key, tuple(rules[key])
-                )
+                admission, rules = self._admission(pod, server, port)
+                found[Reason(decision.why, admission, declared, ip_block)].add((name,), port, rules)
+        return found
 
     def _sources(self, source: TenantPods, target: Pod) -> Iterator[tuple[str, Pod]]:
-        """Yields the tenant's running pods, then unnamed pods that it could create: first with only the required
-        labels, then with those that the rules of either side match."""
+        """Yields the tenant's running pods, then unnamed pods that it could create, each with a description."""
         for workload in source.workloads:
             if workload.count:
                 yield str(workload), workload.pod
 
-        admitting = [
-            policy for policy in self.policies_of(target.namespace.name) if selects(policy, target)
-        ]
         for namespace in source.namespaces:
             pod = Pod("", namespace, self.address, source.labels)
-            egress = rule_requirements(self.policies_of(namespace.name), pod, "Egress")
-            ingress = rule_requirements(admitting, target, "Ingress")
-            if self.admin:
-                egress = with_admin_rules(egress, self.admin, pod, target, "Egress")
-                ingress = with_admin_rules(ingress, self.admin, target, pod, "Ingress")
+            for labels in self._labels_to_try(pod, target):
+                description = _describe_new_pod(namespace, labels)
+                yield description, replace(pod, labels={**labels, **source.labels})
 
-            tried: list[Labels] = []
-            for chosen in ({**labels, **peer} for labels, _, _ in egress for _, peer, _ in ingress):
-                extra_labels = {
-                    key: value for key, value in chosen.items() if key not in source.labels
-                }
-                if extra_labels not in tried:
-                    tried.append(extra_labels)
-                    label_text = ", ".join(
-                        f"{key}={value}" for key, value in sorted(extra_labels.items())
-                    )
-                    name = f"any new pod of {namespace.name}" + (
-                        f" with the label {label_text}" if label_text else ""
-                    )
-                    yield name, replace(pod, labels={**extra_labels, **source.labels})
+    def _labels_to_try(self, pod: Pod, target: Pod) -> Iterator[Labels]:
+        """Yields the labels to add to a new pod: first none, then those that the rules of either end match."""
+        in_namespace = self.policies_of(target.namespace.name)
+        admitting = [policy for policy in in_namespace if selects(policy, target)]
+        egress = rule_requirements(self.policies_of(pod.namespace.name), pod, "Egress")
+        ingress = rule_requirements(admitting, target, "Ingress")
+        if self.admin:
+            egress = with_admin_rules(egress, self.admin, pod, target, "Egress")
+            ingress = with_admin_rules(ingress, self.admin, target, pod, "Ingress")
 
-    def evaluate(self, source: Pod, target: Pod, port: PortRange) -> Decision:
-        """Evaluates each address of the target, from a source address of the same IP family."""
-        in_namespace = self.policies_of(source.namespace.name) + self.policies_of(
-            target.namespace.name
-        )
-        decisions = []
-        for address in target.ips or (target.ip,):
-            version = ip_address(address).version
-            source_ip = next(
-                (ip for ip in source.ips if ip_address(ip).version == version), source.ip
-            )
-            ends = source.at(source_ip), target.at(address)
-            decisions.append(
-                above.evaluate(in_namespace, self.admin, *ends, port.protocol, port.start)
-            )
+        tried: list[Labels] = []
+        for to_leave, _, _ in egress:
+            for _, to_enter, _ in ingress:
+                wanted = {**to_leave, **to_enter}
+                # The labels that the pod has are required, so the tenant cannot change them.
+                labels = {key: value for key, value in wanted.items() if key not in pod.labels}
+                if labels not in tried:
+                    tried.append(labels)
+                    yield labels
 
-        return next(filter(None, decisions), decisions[0])
-
-    def _segments(self, source: TenantPods, target: TenantPods, pod: Pod) -> list[PortRange]:
+    def _segments(self, source: TenantPods, target: TenantPods, server: Pod) -> list[PortRange]:
         """Returns the port ranges of a pod within which all rules behave the same."""
-        rule_ports = [PortRange(TCP, visitor.port, visitor.port) for visitor in target.visitors]
-        egress = [
-            policy for namespace in source.namespaces for policy in self.policies_of(namespace.name)
-        ]
-        entries = [
-            entry for policy in egress for rule in policy.rules("Egress") for entry in rule.ports
-        ]
-        ingress = self.policies_of(pod.namespace.name)
-        entries += [
-            entry for policy in ingress for rule in policy.rules("Ingress") for entry in rule.ports
-        ]
-        for entry in entries:
-            if isinstance(entry.port, str):
-                rule_ports += [
-                    PortRange(entry.protocol, n, n) for n in pod.number(entry.port, entry.protocol)
-                ]
-            elif entry.port is not None:
-                rule_ports.append(
-                    PortRange(entry.protocol, entry.port, entry.end_port or entry.port)
-                )
-
-        admin_ports = [
-            port
-            for policy in self.admin
-            for rule in policy.spec.every_rule
-            for port in rule.ports or []
-        ]
-        for port in admin_ports:
-            if port.numbers:
-                rule_ports.append(port.numbers)
-            else:
-                name = str(port.named_port)
-                rule_ports += [
-                    PortRange(protocol, n, n)
-                    for protocol in PROTOCOLS
-                    for n in pod.number(name, protocol)
-                ]
-        return ranges(rule_ports)
-
-    def _isolating(self, pod: Pod, direction: Direction = "Ingress") -> list[Policy]:
-        key = pod, direction
-        if key not in self._by_pod:
-            in_namespace = self.policies_of(pod.namespace.name)
-            self._by_pod[key] = [
-                p for p in in_namespace if direction in p.directions and selects(p, pod)
-            ]
-        return self._by_pod[key]
-
-    def _may_enter(self, source: TenantPods, target: Pod) -> bool:
-        """Whether any ingress rule of the target can match the source tenant. For most tenants, none can."""
-        isolating = self._isolating(target)
-        if not isolating or any(not policy.baseline for policy in self.admin):
-            return True
-        peers_by_rule = [rule.peers for policy in isolating for rule in policy.rules("Ingress")]
-        return any(
-            not peers or any(self._may_mean(peer, source) for peer in peers)
-            for peers in peers_by_rule
-        )
-
-    def _may_leave(self, source: TenantPods, target: Pod) -> bool:
-        """Whether the tenant's egress may reach the target: not all its pods are isolated, or a rule can match it."""
-        if any(not policy.baseline for policy in self.admin):
-            return True
-
+        ports: set[Condition] = {Ports(TCP, each.port, each.port) for each in target.visitors}
+        ports |= self._rule_ports(server.namespace, "Ingress")
         for namespace in source.namespaces:
-            egress = [
-                policy
-                for policy in self.policies_of(namespace.name)
-                if "Egress" in policy.directions
-            ]
-            if not any(policy.spec.pod_selector.everything for policy in egress):
-                return True
+            ports |= self._rule_ports(namespace, "Egress")
 
-            peers_by_rule = [rule.peers for policy in egress for rule in policy.rules("Egress")]
-            if any(
-                not peers or any(_may_be(peer, target) for peer in peers) for peers in peers_by_rule
-            ):
-                return True
-        return False
+        of_server = resolvers.of_pod("target", server)
+        return port_segments(assign(condition, of_server) for condition in ports)
 
-    def _may_mean(self, peer: Peer, source: TenantPods) -> bool:
-        if peer.ip_block is not None:
-            pods = [workload.pod for workload in source.workloads]
-            return any(
-                peer.ip_block.holds(ip)
-                for ip in {self.address, *(ip for p in pods for ip in (p.ip, *p.ips))}
-            )
-        # A podSelector alone matches only the policy's own namespace.
-        selector = peer.namespace_selector
-        return selector is not None and any(
-            selector.matches(namespace.labels) for namespace in source.namespaces
-        )
+    def _rule_ports(self, namespace: Namespace, direction: Direction) -> set[Condition]:
+        """Returns the ports of each rule of the namespace's NetworkPolicies, and of the admin policies."""
+        key = namespace.name, direction
+        if key not in self._ports:
+            ports: set[Condition] = set()
+            for policy in self.policies_of(namespace.name):
+                ports.update(ports_match(rule) for rule in policy.rules(direction))
+            for admin_policy in self.admin:
+                ports.update(ports_match(rule) for rule in admin_policy.spec.rules(direction))
+            self._ports[key] = ports
+        return self._ports[key]
+
+    def _needs_ip_block(self, source: Pod, target: Pod, port: PortRange) -> bool:
+        """Whether an allowed connection would be denied if no ipBlock matched pods."""
+        if self._without_ip_blocks is None:
+            return False
+        return not _evaluate_each_family(self._without_ip_blocks, source, target, port)
 
     def _admission(
         self, source: Pod, target: Pod, port: PortRange
     ) -> tuple[Admission, list[AllowRule]]:
-        isolating = self._isolating(target)
-        for baseline in (False,) if isolating else (False, True):
-            tier = [policy for policy in self.admin if policy.baseline is baseline]
-            deciding = above.deciding_rule(
-                tier, "Ingress", source, target, port.protocol, port.start
-            )
-            if deciding:
-                selectors = [
-                    peer.namespace_selector for peer in deciding[0].peers if peer.holds(source)
-                ]
-                is_named = all(selector and selector.particular for selector in selectors)
-                return "named" if is_named else "everybody", [
-                    AllowRule(deciding[1].removeprefix("Allow by "))
-                ]
+        """Returns why the target's end allows a connection, and the rules that a remedy must change."""
+        connection = Connection(source, target, port.protocol, port.start)
+        side = self._evaluator.side("Ingress", connection)
+        if not side.isolated:
+            return "not isolated", []
 
-        for_everybody: list[AllowRule] = []
-        named: list[AllowRule] = []
-        for policy in isolating:
-            for number, rule in enumerate(policy.rules("Ingress")):
-                port_matches = not rule.ports or any(
-                    is_port(e, target, port.protocol, port.start) for e in rule.ports
-                )
-                peers = [peer for peer in rule.peers if is_peer(peer, policy.namespace, source)]
-                if port_matches and (peers or not rule.peers):
-                    is_wide = not peers or any(map(is_for_everybody, peers))
-                    (for_everybody if is_wide else named).append(ingress_rule(policy, number))
-
-        if for_everybody:
-            return ("everybody", for_everybody)
-
-        return ("named" if isolating else "not isolated", named)
+        wide = [step.rule for step in side.steps if step.rule and connection.satisfies(step.wide)]
+        if wide:
+            return "everybody", wide
+        return "named", [step.rule for step in side.steps if step.rule]
 
 
-def _may_be(peer: Peer, target: Pod) -> bool:
-    """Whether a peer of another namespace's rule can be this pod, whatever its labels."""
-    if peer.ip_block is not None:
-        return any(peer.ip_block.holds(ip) for ip in (target.ip, *target.ips))
-    return peer.namespace_selector is not None and peer.namespace_selector.matches(
-        target.namespace.labels
+def _may_hold_for(condition: Condition, target: Pod) -> bool:
+    """Whether a condition is still possible with this pod as the target."""
+    if isinstance(condition, bool):
+        return condition
+    condition = assign(condition, resolvers.of_pod("target", target))
+    return _at_any_address(condition, "target", {target.ip, *target.ips}) is not False
+
+
+def _at_any_address(condition: Condition, end: End, addresses: Iterable[str]) -> Condition:
+    return any_of(assign(condition, resolvers.of_address(end, ip)) for ip in addresses)
+
+
+def _evaluate_each_family(
+    evaluator: Evaluator, source: Pod, target: Pod, port: PortRange
+) -> Decision:
+    """Returns the decision for the first address of the target that is open, or else for its first address."""
+    denials = []
+    for address in target.ips or (target.ip,):
+        client = source.at(_address_towards(source, address))
+        decision = evaluator.evaluate(client, target.at(address), port.protocol, port.start)
+        if decision:
+            return decision
+        denials.append(decision)
+    return denials[0]
+
+
+def _address_towards(source: Pod, address: str) -> str:
+    """Returns the pod's address in the IP family of ``address``, or else its primary one."""
+    version = resolvers.parse_address(address).version
+    for ip in source.ips:
+        if resolvers.parse_address(ip).version == version:
+            return ip
+    return source.ip
+
+
+def _describe_new_pod(namespace: Namespace, labels: Labels) -> str:
+    if not labels:
+        return f"any new pod of {namespace.name}"
+    pairs = ", ".join(f"{key}={value}" for key, value in sorted(labels.items()))
+    return f"any new pod of {namespace.name} with the label {pairs}"
+
+
+def _is_declared(visitors: Iterable[Visitor], source: Pod, port: PortRange) -> bool:
+    """Whether the target's tenant expects this pod on this port."""
+    return any(
+        port == (TCP, visitor.port, visitor.port) and is_visitor(source, visitor)
+        for visitor in visitors
     )
-
-
-def is_for_everybody(peer: Peer) -> bool:
-    """Whether pods of any namespace can be this peer. Pod labels restrict nothing: a pod's creator chooses them."""
-    if peer.ip_block is not None:
-        return not peer.ip_block.particular
-    return peer.namespace_selector is not None and not peer.namespace_selector.particular
 
 
 def is_visitor(pod: Pod, visitor: Visitor) -> bool:
@@ -414,9 +425,12 @@ def unused(
             continue
 
         selector = policy.spec.pod_selector
-        keys = [*(selector.match_labels or {}), *(e.key for e in selector.match_expressions or [])]
-        existing = {
-            f"{key}={pod.labels[key]}" for pod in in_namespace for key in keys if key in pod.labels
-        }
-        instead = f"; its pods have {', '.join(sorted(existing)[:4])}" if existing else ""
-        yield policy, f"{selector} selects no pod of {policy.namespace}{instead}"
+        reason = f"{selector} selects no pod of {policy.namespace}"
+        existing = set()
+        for pod in in_namespace:
+            existing |= {f"{key}={pod.labels[key]}" for key in selector.keys & pod.labels.keys()}
+
+        if existing:
+            yield policy, f"{reason}; its pods have {', '.join(sorted(existing)[:4])}"
+        else:
+            yield policy, reason

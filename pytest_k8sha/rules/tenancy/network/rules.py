@@ -14,13 +14,17 @@ from pytest_k8sha.core.errors import FileProblems, RequestError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
 from pytest_k8sha.rules.tenancy.network import policy as written
-from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy, Subject
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Expected, Promise, expect
+from pytest_k8sha.rules.tenancy.network.admin import KINDS, AdminPolicy, Subject
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Cell,
+    Expected,
+    Promise,
+    promise_for,
+)
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Place, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import is_subject_to_policies, without_ip_blocks
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator, is_subject_to_policies
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Policy, Selector
 from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
 
@@ -92,11 +96,16 @@ class Rules:
                 Unevaluated(_unparsed(name, error), "", directions, selector=selector)
             )
 
+    def evaluator(self) -> Evaluator:
+        """Returns a new evaluator for the policies that were parsed."""
+        return Evaluator(self.policies, self.admin)
+
     def promises(
         self, connections: Sequence[Cell], nodes: Sequence[Address]
     ) -> dict[Cell, Promise]:
         """The result of the evaluated policies for each connection; ``why`` names those that can overrule it."""
-        promises = {cell: expect(self.policies, self.admin, cell, nodes) for cell in connections}
+        evaluator = self.evaluator()
+        promises = {cell: promise_for(evaluator, cell, nodes) for cell in connections}
         for cell, promise in promises.items():
             allowed = promise.expected is not Expected.BLOCKED
             overruling = self.overruling(cell.source, cell.target, allowed=allowed)
@@ -130,9 +139,7 @@ class Rules:
     def needs_ip_block(self, source: Place, target: Place, protocol: str, port: int) -> bool:
         """Whether an allowed connection between two pods would be denied if no ipBlock matched pod IPs."""
         between_pods = is_subject_to_policies(source) and is_subject_to_policies(target)
-        return between_pods and not above.evaluate(
-            self._by_selectors, self.admin, source, target, protocol, port
-        )
+        return between_pods and not self._by_selectors.evaluate(source, target, protocol, port)
 
     def notes(self, namespaces: Iterable[Namespace], *, external: bool = True) -> dict[str, str]:
         """The names of the unevaluated policies that apply to the namespaces, by their scope."""
@@ -164,12 +171,12 @@ class Rules:
         return {}
 
     @cached_property
-    def _by_selectors(self) -> list[Policy]:
-        return without_ip_blocks(self.policies)
+    def _by_selectors(self) -> Evaluator:
+        return Evaluator(self.policies, self.admin, ip_blocks=False)
 
 
 def _is_admin(kind: Kind) -> bool:
-    return kind.group == cluster_policy.GROUP and kind.kind in {*above.KINDS, cluster_policy.KIND}
+    return kind.group == cluster_policy.GROUP and kind.kind in {*KINDS, cluster_policy.KIND}
 
 
 def _other_kinds(cluster: Cluster) -> Rules:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from pytest_k8sha.rules.tenancy.network.conditions import Condition, all_of, any_of, negate
+from pytest_k8sha.rules.tenancy.network.conditions import Condition, all_of, any_of, assign, negate
+
+if TYPE_CHECKING:
+    from pytest_k8sha.rules.tenancy.network.resolvers import Resolver
 
 
 class AllowRule(NamedTuple):
@@ -20,12 +23,11 @@ class AllowRule(NamedTuple):
 def without_source(name: str, source: str, ports: str = "") -> AllowRule:
     """A rule that lacks the field ``source``. ``ports`` is a field that may have been meant for another rule."""
     mistake = f'has no "{source}", so it admits every namespace: add "{source}" with the clients that connect today'
-    hint = (
-        f' (each rule allows on its own, so "{ports}" and "{source}" belong in one rule)'
-        if ports
-        else ""
-    )
-    return AllowRule(name, mistake + hint)
+    if not ports:
+        return AllowRule(name, mistake)
+
+    hint = f'each rule allows on its own, so "{ports}" and "{source}" belong in one rule'
+    return AllowRule(name, f"{mistake} ({hint})")
 
 
 class Step(NamedTuple):
@@ -37,6 +39,8 @@ class Step(NamedTuple):
     default: bool = False
     """Whether it allows the connection only because no policy isolates the pod."""
     rule: AllowRule | None = None
+    wide: Condition = False
+    """For an ingress rule of Kubernetes: when it matches the source by a peer that admits every namespace."""
 
 
 Steps = tuple[Step, ...]
@@ -44,6 +48,21 @@ Steps = tuple[Step, ...]
 
 def allow_all(why: str, *, default: bool = False) -> Step:
     return Step(when=True, action="allow", why=why, default=default)
+
+
+def assign_steps(steps: Iterable[Step], *resolvers: Resolver) -> Steps:
+    """Fills in what the resolvers know, and drops the steps that can then never decide."""
+    remaining = []
+    for step in steps:
+        when = step.when
+        for resolve in resolvers:
+            when = assign(when, resolve)
+
+        if when is not False:
+            remaining.append(step if when is step.when else step._replace(when=when))
+        if when is True:
+            break
+    return tuple(remaining)
 
 
 def tier(steps: Iterable[Step]) -> Iterator[Step]:

@@ -1,11 +1,16 @@
-"""Computes the connections that a cluster's policies allow between its tenants' pods."""
+"""Computes the connections that a cluster's policies allow between its tenants' pods.
+
+`read` collects the policies, and groups the pods into workloads. `TenantConnections` then gives each pair of tenants
+one of three answers for each workload: open, closed, or not evaluated, if something that is unknown could change it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from ipaddress import ip_network
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import controller, is_terminated, labels_of, name_of
@@ -30,14 +35,17 @@ from pytest_k8sha.rules.tenancy.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.rules.tenancy.network.cluster_view import Object
+    from pytest_k8sha.rules.tenancy.network.policy import IPBlock, Selector
     from pytest_k8sha.rules.tenancy.network.unevaluated import Unevaluated
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
-CONNECTIONS, UNUSED = "connections that the written policies allow", "policies that select no pod"
-"""The names of the two tables in a record."""
+# The names of the two tables in a record.
+CONNECTIONS = "connections that the written policies allow"
+UNUSED = "policies that select no pod"
 
 ROWS = 5000
-"""The maximum number of rows in the first table. Beyond it, the tenants that cannot reach a workload share a row."""
+"""The maximum number of rows of `CONNECTIONS`. Beyond it, the tenants that cannot reach a workload share a row."""
 
 HOST_NETWORK = "uses the host network, where no NetworkPolicy applies"
 HASH = "pod-template-hash"
@@ -60,107 +68,106 @@ class TenantConnections:
     """The scopes of the policies that ``addons`` evaluates."""
     assumptions: Mapping[str, str] = field(default_factory=dict)
 
+    @property
+    def _search(self) -> Reachability | AddonReachability:
+        return self.addons or self.reachability
+
+    @cached_property
+    def _one_direction(self) -> dict[Direction, Reachability | AddonReachability]:
+        return {direction: self._search.only(direction) for direction in DIRECTIONS}
+
     def openings(self, target: TenantPods) -> dict[str, list[Opening]]:
         """Returns the openings into ``target``, by source tenant."""
         sources = [source for source in self.tenants if source is not target]
-        if self.addons:
-            return {source.name: self.addons.between(source, target).openings for source in sources}
-        return {source.name: list(self.reachability.openings(source, target)) for source in sources}
+        return {source.name: self._search.between(source, target).openings for source in sources}
 
     def doubts(self, source: TenantPods, opening: Opening) -> list[str]:
         """Returns the reasons why an allowed connection may still be blocked."""
         policies = self._unevaluated(source.namespaces, "Egress")
         policies += self._unevaluated([opening.target.pod.namespace], "Ingress")
-        return [
-            *_not_evaluated(policies),
-            *([IP_BLOCK] if opening.ip_block and self.rules.cilium else []),
-        ]
 
-    def possibly_open(self, source: TenantPods, target: TenantPods) -> dict[Workload, list[str]]:
-        """The workloads that may be reachable although the evaluated policies deny it, with the reasons. One end that
-        denies the connection and cannot be overruled is enough to close it."""
-        doubts = self.addons.between(source, target).doubts if self.addons else {}
-        reasons = {
-            workload: [f"not evaluated: {text}" for text in texts]
-            for workload, texts in doubts.items()
-        }
-        egress = [
-            policy for policy in self._unevaluated(source.namespaces, "Egress") if policy.can_allow
-        ]
-        reached: dict[Direction, set[Workload]] = {}
-        for workload in target.workloads if self.rules.unevaluated else ():
-            ingress = [
-                policy
-                for policy in self._unevaluated([workload.pod.namespace], "Ingress")
-                if policy.can_allow
-            ]
-            if bool(egress) != bool(ingress):
-                other: Direction = "Ingress" if egress else "Egress"
-                if other not in reached:
-                    reached[other] = self._reached_in(other, source, target)
-                if workload not in reached[other]:
-                    continue
-            if egress or ingress:
-                reasons.setdefault(workload, []).extend(_not_evaluated([*ingress, *egress]))
-
-        for namespace in (space for space in source.namespaces if space.name in self.relabelling):
-            for workload in self._reached_after_relabelling(source, namespace, target):
-                reasons.setdefault(workload, []).append(
-                    f"{self.relabelling[namespace.name]} may set the labels of a namespace so that a "
-                    f"namespaceSelector admits it, unless an admission policy forbids that; select by {NAME_LABEL}"
-                )
+        reasons = []
+        if policies:
+            reasons.append(_not_evaluated(policies))
+        if opening.ip_block and self.rules.cilium:
+            reasons.append(IP_BLOCK)
         return reasons
 
-    def _reached_in(
-        self, direction: Direction, source: TenantPods, target: TenantPods
-    ) -> set[Workload]:
-        evaluator = self._one_direction[direction]
-        if isinstance(evaluator, AddonReachability):
-            return evaluator.between(source, target).possibly_reached
-        return _reached(evaluator, source, target)
-
-    def _reached_after_relabelling(
-        self, source: TenantPods, namespace: Namespace, target: TenantPods
-    ) -> set[Workload]:
+    def possibly_open(self, source: TenantPods, target: TenantPods) -> dict[Workload, list[str]]:
+        """Returns the workloads that may be reachable although the evaluated policies deny it, with the reasons."""
+        reasons: dict[Workload, list[str]] = {}
         if self.addons:
-            reached = self.addons.after_relabelling(source, namespace, target)
-            return reached - self.addons.between(source, target).possibly_reached
+            for workload, doubts in self.addons.between(source, target).doubts.items():
+                reasons[workload] = [f"not evaluated: {doubt}" for doubt in doubts]
 
-        policies = [
-            policy
-            for space in target.namespaces
-            for policy in self.reachability.policies_of(space.name)
-        ]
-        used = namespace_labels.selectors(policies, self.rules.admin)
-        variants = namespace_labels.relabelled(source, namespace, used)
-        if not used:
-            return set()
+        for workload, reason in self._opened_by_unevaluated_policies(source, target):
+            reasons.setdefault(workload, []).append(reason)
+        for workload, reason in self._opened_by_relabelling(source, target):
+            reasons.setdefault(workload, []).append(reason)
+        return reasons
 
-        return _reached(self.reachability, variants, target)
+    def _opened_by_unevaluated_policies(
+        self, source: TenantPods, target: TenantPods
+    ) -> Iterator[tuple[Workload, str]]:
+        if not self.rules.unevaluated:
+            return
+
+        egress = self._may_allow(source.namespaces, "Egress")
+        reached: dict[Direction, set[Workload]] = {}
+        for workload in target.workloads:
+            ingress = self._may_allow([workload.pod.namespace], "Ingress")
+            if not egress and not ingress:
+                continue
+
+            if not egress or not ingress:
+                # One end cannot be overruled. If it denies the connection, that is enough to close it.
+                certain: Direction = "Ingress" if egress else "Egress"
+                if certain not in reached:
+                    result = self._one_direction[certain].between(source, target)
+                    reached[certain] = result.possibly_reached
+                if workload not in reached[certain]:
+                    continue
+
+            yield workload, _not_evaluated(ingress + egress)
+
+    def _opened_by_relabelling(
+        self, source: TenantPods, target: TenantPods
+    ) -> Iterator[tuple[Workload, str]]:
+        for namespace in source.namespaces:
+            if namespace.name not in self.relabelling:
+                continue
+
+            reached = self._search.after_relabelling(source, namespace, target)
+            if self.addons:
+                reached -= self.addons.between(source, target).possibly_reached
+
+            reason = (
+                f"{self.relabelling[namespace.name]} may set the labels of a namespace so that a "
+                f"namespaceSelector admits it, unless an admission policy forbids that; select by {NAME_LABEL}"
+            )
+            for workload in reached:
+                yield workload, reason
 
     def has_addon_policies(self, tenant: TenantPods) -> bool:
         """Returns whether an evaluated policy of a network plugin or a mesh applies to ingress of the tenant."""
         ingress = [policy for policy in self.addon_policies if "Ingress" in policy.directions]
-        return any(
-            policy.applies_to(namespace) for policy in ingress for namespace in tenant.namespaces
-        )
+        pairs = product(ingress, tenant.namespaces)
+        return any(policy.applies_to(namespace) for policy, namespace in pairs)
 
     def _unevaluated(
         self, namespaces: Iterable[Namespace], direction: Direction
     ) -> list[Unevaluated]:
-        return [
-            p
-            for space in namespaces
-            for p in self.rules.unevaluated_in(space, direction)
-            if not p.external
-        ]
+        """Returns the unevaluated policies that can affect connections between pods."""
+        policies = []
+        for namespace in namespaces:
+            applying = self.rules.unevaluated_in(namespace, direction)
+            policies += [policy for policy in applying if not policy.external]
+        return policies
 
-    @cached_property
-    def _one_direction(self) -> dict[Direction, Reachability | AddonReachability]:
-        return {
-            direction: (self.addons or self.reachability).only(direction)
-            for direction in DIRECTIONS
-        }
+    def _may_allow(
+        self, namespaces: Iterable[Namespace], direction: Direction
+    ) -> list[Unevaluated]:
+        return [policy for policy in self._unevaluated(namespaces, direction) if policy.can_allow]
 
     def not_evaluated(self) -> dict[str, str]:
         """The unevaluated policies that apply to the tenants, by their scope, and the assumptions."""
@@ -178,21 +185,18 @@ class TenantConnections:
 
     def undecided(self, *tenants: TenantPods) -> list[str]:
         """Returns the names of the unevaluated policies that are cluster-wide or in a namespace of these tenants."""
-        names = self.not_understood
-        namespaces = [
-            "",
-            *(namespace.name for tenant in tenants for namespace in tenant.namespaces),
-        ]
-        return [name for namespace in namespaces for name in names.get(namespace, ())]
+        by_namespace = self.not_understood
+        names = list(by_namespace.get("", ()))
+        for tenant in tenants:
+            for namespace in tenant.namespaces:
+                names += by_namespace.get(namespace.name, ())
+        return names
 
     def unused(self) -> Iterator[tuple[Policy, str]]:
         """The tenants' policies that select no pod, and why."""
-        pods = (
-            workload.pod
-            for tenant in self.tenants
-            for workload in tenant.workloads
-            if workload.count
-        )
+        pods = []
+        for tenant in self.tenants:
+            pods += [workload.pod for workload in tenant.workloads if workload.count]
         return unused(self.rules.policies, grouped((pod.namespace.name, pod) for pod in pods))
 
     def notes(self) -> list[str]:
@@ -227,60 +231,73 @@ class TenantConnections:
                         continue
                     closed_targets.add(target)
 
-                for workload in tenants[target].workloads:
-                    matching = [
-                        opening for opening in tenant_openings if opening.target is workload
-                    ]
-                    rows += [
-                        _row(source, workload, o, self.doubts(tenants[source], o)) for o in matching
-                    ]
-                    if not matching or (
-                        workload in undecided and all(opening.declared for opening in matching)
-                    ):
-                        rows.append(_row(source, workload, None, undecided.get(workload, ())))
+                rows += self._rows_of_pair(
+                    tenants[source], tenants[target], tenant_openings, undecided
+                )
 
         if len(rows) <= ROWS:
             return rows
+        return _shortened(rows)
 
-        targets_of_closed = dict.fromkeys(
-            row["target"] for row in rows if row["observed"] == "closed"
-        )
-        closed = {
-            **_row("", next(iter(tenants.values())).workloads[0], None, ()),
-            "source": "(all other tenants)",
-        }
-        notable = [row for row in rows if row["observed"] != "closed"]
-        return [*notable, *({**closed, "target": target} for target in targets_of_closed)][:ROWS]
+    def _rows_of_pair(
+        self,
+        source: TenantPods,
+        target: TenantPods,
+        openings: Sequence[Opening],
+        undecided: Mapping[Workload, Sequence[str]],
+    ) -> Iterator[dict[str, Any]]:
+        for workload in target.workloads:
+            matching = [opening for opening in openings if opening.target is workload]
+            for opening in matching:
+                yield _open_row(source.name, opening, self.doubts(source, opening))
 
-
-def _not_evaluated(policies: Sequence[Unevaluated]) -> list[str]:
-    if not policies:
-        return []
-    return [f"not evaluated: {unevaluated.names(policies)}"]
-
-
-def _reached(reachability: Reachability, source: TenantPods, target: TenantPods) -> set[Workload]:
-    return {
-        opening.target for opening in reachability.openings(source, target) if not opening.declared
-    }
+            # A workload that is open only to visitors still needs a row for its doubts.
+            only_declared = all(opening.declared for opening in matching)
+            if not matching or (only_declared and workload in undecided):
+                yield _closed_row(source.name, str(workload), undecided.get(workload, ()))
 
 
-def _row(
-    source: str, target: Workload, opening: Opening | None, undecided: Sequence[str]
-) -> dict[str, Any]:
-    agrees = "no" if opening and not opening.declared else "yes"
-    observed = "open" if opening else "closed"
-    why = [*opening.why, *([IP_BLOCK] if opening.ip_block else [])] if opening else []
+def _not_evaluated(policies: Sequence[Unevaluated]) -> str:
+    return f"not evaluated: {unevaluated.names(policies)}"
+
+
+def _closed_row(source: str, target: str, doubts: Sequence[str] = ()) -> dict[str, Any]:
     return {
         "source": source,
-        "target": str(target),
-        "port": opening.port if opening else "",
-        "expected": "open" if opening and opening.declared else "closed",
-        "observed": "not evaluated" if undecided else observed,
-        "agrees": "not evaluated" if undecided else agrees,
-        "pods": ", ".join(opening.pods) if opening else "",
-        "why": "; ".join(dict.fromkeys([*why, *undecided])),
+        "target": target,
+        "port": "",
+        "expected": "closed",
+        "observed": "not evaluated" if doubts else "closed",
+        "agrees": "not evaluated" if doubts else "yes",
+        "pods": "",
+        "why": "; ".join(dict.fromkeys(doubts)),
     }
+
+
+def _open_row(source: str, opening: Opening, doubts: Sequence[str]) -> dict[str, Any]:
+    why = list(opening.why)
+    if opening.ip_block:
+        why.append(IP_BLOCK)
+
+    agrees = "yes" if opening.declared else "no"
+    return {
+        "source": source,
+        "target": str(opening.target),
+        "port": opening.port,
+        "expected": "open" if opening.declared else "closed",
+        "observed": "not evaluated" if doubts else "open",
+        "agrees": "not evaluated" if doubts else agrees,
+        "pods": ", ".join(opening.pods),
+        "why": "; ".join(dict.fromkeys([*why, *doubts])),
+    }
+
+
+def _shortened(rows: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Merges the closed rows of each workload into one, and puts these last."""
+    notable = [row for row in rows if row["observed"] != "closed"]
+    targets = dict.fromkeys(row["target"] for row in rows if row["observed"] == "closed")
+    closed = [_closed_row("(all other tenants)", target) for target in targets]
+    return (notable + closed)[:ROWS]
 
 
 def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
@@ -289,71 +306,109 @@ def read(cluster: Cluster, tenants: Sequence[Tenant]) -> TenantConnections:
     Raises `UsageError` for a namespace that does not exist, `ApiError` and `TransportError`.
     """
     rules = Rules.of(cluster)
+    namespaces = _read_namespaces(cluster, tenants)
+    pods, on_host_network = _read_pods(cluster, namespaces)
+    all_pods = [pod for in_namespace in pods.values() for pod in in_namespace]
+    address = _address_of_new_pod(cluster, all_pods)
+
+    addons = AddonPolicies(ClusterView(cluster, namespaces, all_pods), address, rules.cilium)
+    addons.read()
+    evaluated = [policy for policy in rules.unevaluated if policy.group in addons.groups]
+    remaining = [policy for policy in rules.unevaluated if policy.group not in addons.groups]
+    rules = replace(rules, unevaluated=remaining)
+
+    distinctions = _Distinctions(rules, addons)
+    described = []
+    for tenant in tenants:
+        own = tuple(Namespace.of(namespaces[name]) for name in tenant.namespaces)
+        described.append(_describe_tenant(tenant, own, pods, distinctions, address))
+
+    # RBAC is read only if the labels of a namespace can open anything.
+    relabelling: dict[str, str] = {}
+    if _selects_by_free_labels(rules, addons):
+        relabelling = namespace_labels.writers(cluster, tenants)
+
+    addons.note_unfiltered(workload for tenant in described for workload in tenant.workloads)
+    reachability = Reachability(rules.policies, rules.admin, address=address)
+    kubernetes = KubernetesPolicies(reachability.policies_of, rules.admin)
+    return TenantConnections(
+        tenants=described,
+        rules=rules,
+        reachability=reachability,
+        on_host_network=on_host_network,
+        relabelling=relabelling,
+        addons=AddonReachability(addons, kubernetes) if addons.groups else None,
+        addon_policies=evaluated,
+        assumptions=addons.notes,
+    )
+
+
+def _read_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, Object]:
+    """Returns the tenants' namespaces by name."""
     names = [name for tenant in tenants for name in tenant.namespaces]
-    namespace_objects = {name_of(obj): obj for obj in cluster.snapshot.current("v1", "Namespace")}
-    spaces = {name: Namespace.of(obj) for name, obj in namespace_objects.items()}
-    absent = [name for name in names if name not in spaces]
+    existing = {name_of(obj): obj for obj in cluster.snapshot.current("v1", "Namespace")}
+    absent = [name for name in names if name not in existing]
     if absent:
         raise UsageError(
             f"some tenant namespaces do not exist in cluster {cluster.name}",
             value=", ".join(absent),
             remedy="correct the description of the tenants",
         )
-
-    pods = partial(cluster.snapshot.current, "v1", "Pod")
-    objects = {name: [pod for pod in pods(name) if not is_terminated(pod)] for name in names}
-    address = _address(cluster, [pod for listed in objects.values() for pod in listed])
-    on_network = [
-        pod for listed in objects.values() for pod in listed if not pod["spec"].get("hostNetwork")
-    ]
-    view = ClusterView(cluster, {name: namespace_objects[name] for name in names}, on_network)
-    addons = AddonPolicies(view, address, rules.cilium)
-    addons.read()
-    evaluated = [policy for policy in rules.unevaluated if policy.group in addons.groups]
-    rules = replace(
-        rules,
-        unevaluated=[policy for policy in rules.unevaluated if policy.group not in addons.groups],
-    )
-    distinctions = _Distinctions(rules, addons)
-    described = []
-    for tenant in tenants:
-        workloads: list[Workload] = []
-        for name in tenant.namespaces:
-            running = [o for o in objects[name] if not o["spec"].get("hostNetwork")]
-            any_pod = Workload(
-                "any new pod", Pod("any new pod", spaces[name], address, tenant.expects.labels), 0
-            )
-            workloads += distinctions.workloads(running, spaces[name], address) or [any_pod]
-
-        namespaces = tuple(spaces[name] for name in tenant.namespaces)
-        expects = tenant.expects
-        described.append(
-            TenantPods(
-                tenant.name, namespaces, tuple(workloads), expects.labels, tuple(expects.visitors)
-            )
-        )
-
-    on_host = [
-        f"{n}/{name_of(o)}" for n in names for o in objects[n] if o["spec"].get("hostNetwork")
-    ]
-    reachability = Reachability(rules.policies, rules.admin, address=address)
-    by_labels = namespace_labels.selectors(rules.policies, rules.admin)
-    is_open_to_labels = by_labels or not all(
-        map(namespace_labels.is_protected, addons.keys("namespace label"))
-    )
-    relabelling = namespace_labels.writers(cluster, tenants) if is_open_to_labels else {}
-    addons.note_unfiltered(workload for tenant in described for workload in tenant.workloads)
-    kubernetes = KubernetesPolicies(reachability.policies_of, rules.admin)
-    combined = AddonReachability(addons, kubernetes) if addons.groups else None
-    return TenantConnections(
-        described, rules, reachability, on_host, relabelling, combined, evaluated, addons.notes
-    )
+    return {name: existing[name] for name in names}
 
 
-def _address(cluster: Cluster, pods: Iterable[Mapping[str, Any]]) -> str:
+def _read_pods(
+    cluster: Cluster, namespaces: Iterable[str]
+) -> tuple[dict[str, list[Object]], list[str]]:
+    """Returns the pods on the pod network by namespace, and the names of the hostNetwork pods."""
+    on_pod_network: dict[str, list[Object]] = {}
+    on_host_network = []
+    for namespace in namespaces:
+        on_pod_network[namespace] = []
+        for pod in cluster.snapshot.current("v1", "Pod", namespace):
+            if is_terminated(pod):
+                continue
+            if pod["spec"].get("hostNetwork"):
+                on_host_network.append(f"{namespace}/{name_of(pod)}")
+            else:
+                on_pod_network[namespace].append(pod)
+    return on_pod_network, on_host_network
+
+
+def _describe_tenant(
+    tenant: Tenant,
+    namespaces: tuple[Namespace, ...],
+    pods: Mapping[str, Sequence[Object]],
+    distinctions: _Distinctions,
+    address: str,
+) -> TenantPods:
+    expects = tenant.expects
+    workloads = []
+    for namespace in namespaces:
+        running = distinctions.workloads(pods[namespace.name], namespace, address)
+        if running:
+            workloads += running
+        else:
+            # The policies of an empty namespace are judged by the first pod that it will get.
+            pod = Pod("any new pod", namespace, address, expects.labels)
+            workloads.append(Workload("any new pod", pod, count=0))
+
+    visitors = tuple(expects.visitors)
+    return TenantPods(tenant.name, namespaces, tuple(workloads), expects.labels, visitors)
+
+
+def _selects_by_free_labels(rules: Rules, addons: AddonPolicies) -> bool:
+    """Whether a policy selects namespaces by a label that is not protected."""
+    if namespace_labels.selectors(rules.policies, rules.admin):
+        return True
+    return not all(namespace_labels.is_protected(key) for key in addons.keys("namespace label"))
+
+
+def _address_of_new_pod(cluster: Cluster, pods: Iterable[Object]) -> str:
     """Returns an IP that a new pod could get: that of a running pod, or else one from a node's pod CIDR."""
     for pod in pods:
-        if not pod["spec"].get("hostNetwork") and (ip := (pod.get("status") or {}).get("podIP")):
+        ip = (pod.get("status") or {}).get("podIP")
+        if ip:
             return str(ip)
 
     for node in cluster.snapshot.current("v1", "Node"):
@@ -368,16 +423,14 @@ class _Distinctions:
 
     def __init__(self, rules: Rules, addons: AddonPolicies) -> None:
         self.addons = addons
-        selectors = [policy.spec.pod_selector for policy in rules.policies]
-        peers = [peer for policy in rules.policies for peer in policy.peers]
-        selectors += [peer.pod_selector for peer in peers if peer.pod_selector]
-        subjects = [policy.spec.subject for policy in rules.admin]
-        subjects += [p for a in rules.admin for rule in a.spec.every_rule for p in rule.peers]
-        selectors += [subject.pods.pod_selector for subject in subjects if subject.pods]
-        self.keys = {key for selector in selectors for key in selector.keys} | addons.keys("label")
-        self.blocks = list(
-            {str(peer.ip_block): peer.ip_block for peer in peers if peer.ip_block}.values()
-        )
+        self.keys = addons.keys("label")
+        for selector in _pod_selectors(rules):
+            self.keys |= selector.keys
+
+        blocks: dict[str, IPBlock] = {}
+        for policy in rules.policies:
+            blocks |= {str(peer.ip_block): peer.ip_block for peer in policy.peers if peer.ip_block}
+        self.blocks = list(blocks.values())
 
     def workloads(
         self, objects: Iterable[Mapping[str, Any]], namespace: Namespace, address: str
@@ -393,14 +446,26 @@ class _Distinctions:
             )
             blocks = tuple(block.holds(pod.ip) for block in self.blocks)
             traits = self.addons.traits(obj, pod) if self.addons.groups else None
-            key = controller_name(obj), labels, pod.ports, blocks, traits
-            workload = groups.get(key)
-            groups[key] = (
-                replace(workload, count=workload.count + 1)
-                if workload
-                else Workload(key[0], pod, 1, obj)
-            )
+            name = controller_name(obj)
+            key = name, labels, pod.ports, blocks, traits
+            if key in groups:
+                groups[key] = replace(groups[key], count=groups[key].count + 1)
+            else:
+                groups[key] = Workload(name, pod, 1, obj)
         return list(groups.values())
+
+
+def _pod_selectors(rules: Rules) -> Iterator[Selector]:
+    """Yields every selector of pods in the policies of Kubernetes."""
+    for policy in rules.policies:
+        yield policy.spec.pod_selector
+        yield from (peer.pod_selector for peer in policy.peers if peer.pod_selector)
+
+    for admin_policy in rules.admin:
+        subjects = [admin_policy.spec.subject]
+        for rule in admin_policy.spec.every_rule:
+            subjects += rule.peers
+        yield from (subject.pods.pod_selector for subject in subjects if subject.pods)
 
 
 def controller_name(pod: Mapping[str, Any]) -> str:

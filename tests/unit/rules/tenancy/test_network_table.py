@@ -6,7 +6,6 @@ import pytest
 
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-from pytest_k8sha.rules.tenancy.network.admin import evaluate as with_admin
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     EVERY_ROUTE,
     Expected,
@@ -20,6 +19,7 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     suspects,
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service, ServicePort
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
 from pytest_k8sha.suites.tenancy.network import names_of_others
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, OUTSIDE, SYSTEM, WEB, policy
 
@@ -212,7 +212,7 @@ def test_the_administrators_policies_come_first_and_the_baseline_last() -> None:
     let = policy(podSelector={}, ingress=[{}])
 
     def allowed(policies: list[object], admin: list[AdminPolicy]) -> bool:
-        return with_admin(policies, admin, OTHER, WEB, "TCP", 8080).allowed  # type: ignore[arg-type]
+        return Evaluator(policies, admin).evaluate(OTHER, WEB, "TCP", 8080).allowed  # type: ignore[arg-type]
 
     assert not allowed([let], [deny])
     assert allowed([DENY], [deny, allow])
@@ -220,7 +220,7 @@ def test_the_administrators_policies_come_first_and_the_baseline_last() -> None:
     assert allowed([let], [deny, hand_on])
     assert not allowed([], [base])
     assert allowed([let], [base])
-    assert with_admin([], [base], OTHER, WEB, "TCP", 1).why == (
+    assert Evaluator([], [base]).evaluate(OTHER, WEB, "TCP", 1).why == (
         "ingress: Deny by BaselineAdminNetworkPolicy default, rule 0",
     )
 
@@ -249,11 +249,11 @@ def test_administrators_ports_and_networks() -> None:
             ],
         ),
     ]
-    assert not with_admin([], policies, WEB, OUTSIDE, "TCP", 9).allowed
-    assert with_admin([], policies, WEB, OUTSIDE, "TCP", 10).allowed
-    assert with_admin([], policies, WEB, Address("203.0.114.1"), "TCP", 9).allowed
-    assert not with_admin([], policies, CACHE, WEB, "TCP", 8080).allowed
-    assert with_admin([], policies, CACHE, WEB, "TCP", 8081).allowed
+    assert not Evaluator([], policies).evaluate(WEB, OUTSIDE, "TCP", 9).allowed
+    assert Evaluator([], policies).evaluate(WEB, OUTSIDE, "TCP", 10).allowed
+    assert Evaluator([], policies).evaluate(WEB, Address("203.0.114.1"), "TCP", 9).allowed
+    assert not Evaluator([], policies).evaluate(CACHE, WEB, "TCP", 8080).allowed
+    assert Evaluator([], policies).evaluate(CACHE, WEB, "TCP", 8081).allowed
 
 
 HIGH_PORTS = {"start": 1024, "end": 65535}
@@ -330,7 +330,7 @@ def _cluster_policy(
 )
 def test_cluster_network_policies(policies: list[AdminPolicy], allowed: bool, why: str) -> None:
     """By tier and priority (kubernetes-sigs/network-policy-api, apis/v1alpha2/clusternetworkpolicy_types.go)."""
-    decision = with_admin([], policies, OTHER, WEB, "TCP", 8080)
+    decision = Evaluator([], policies).evaluate(OTHER, WEB, "TCP", 8080)
     assert decision.allowed is allowed
     assert why in " ".join(decision.why)
 
