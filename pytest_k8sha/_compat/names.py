@@ -854,6 +854,7 @@ NAMES = {
     "rules.tenancy.access": {
         "EVERYBODY": "_compat.system_constants:EVERYBODY",
         "RULES": "rules.tenancy.authorizers:RULES",
+        "SAMPLES": "rules.tenancy.access_sample:SAMPLES",
         "decide": "review_access",
         "offered": "served_pairs",
     },

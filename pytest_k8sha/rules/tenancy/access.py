@@ -1,24 +1,30 @@
 """The access matrix: the authorizers' decision for one persona on every verb of every resource and subresource.
 
 A cluster has about 600 such pairs, and each persona is checked against each neighbour. Where RBAC is the only
-authorizer, the decisions are computed from the persona's rules, and a sample of access reviews confirms them. With any
-other authorizer, and after a review that allows more than the rules, all pairs are reviewed, plus the objects that the
-rules name.
+authorizer, the decisions are computed from the persona's rules, and `access_sample` confirms them. With any other
+authorizer, and after a review that allows more than the rules, all pairs are reviewed, plus the objects that the rules
+name.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import lru_cache
-from itertools import chain, cycle, permutations
-from typing import TYPE_CHECKING, Any
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import lru_cache, partial
+from itertools import permutations
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, DENIES_MORE, REVIEWS, Authorizers
-from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, PUBLIC_BINDINGS
+from pytest_k8sha.rules.tenancy.access_sample import confirm, plan
+from pytest_k8sha.rules.tenancy.access_types import HARMLESS as HARMLESS
+from pytest_k8sha.rules.tenancy.access_types import READING as READING
+from pytest_k8sha.rules.tenancy.access_types import SELF_REVIEWS as SELF_REVIEWS
+from pytest_k8sha.rules.tenancy.access_types import Pair as Pair
+from pytest_k8sha.rules.tenancy.access_types import Questions as Questions
+from pytest_k8sha.rules.tenancy.access_types import Rule as Rule
+from pytest_k8sha.rules.tenancy.access_types import Scan as Scan
+from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REVIEWS, Authorizers
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
@@ -26,120 +32,11 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.discovery import Kind
+    from pytest_k8sha.rules.tenancy.access_types import Review
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 THREADS = 4
-SAMPLES = 16
-"""The minimum number of scans of a check that get a review, even if earlier checks have confirmed the same rules."""
-
-SELF_REVIEWS = frozenset(
-    {
-        ("authorization.k8s.io", "selfsubjectaccessreviews"),
-        ("authorization.k8s.io", "selfsubjectrulesreviews"),
-        ("authentication.k8s.io", "selfsubjectreviews"),
-    }
-)
-"""The self-reviews that system:basic-user allows every authenticated user."""
-
-HARMLESS = frozenset(
-    {
-        ("storage.k8s.io", "storageclasses"),
-        ("networking.k8s.io", "ingressclasses"),
-        ("gateway.networking.k8s.io", "gatewayclasses"),
-        ("scheduling.k8s.io", "priorityclasses"),
-        ("node.k8s.io", "runtimeclasses"),
-        ("certificates.k8s.io", "clustertrustbundles"),
-    }
-)
-"""Cluster-scoped kinds that tenants may read: their objects refer to them, and they reveal nothing about others."""
-
-READING = frozenset({"get", "list", "watch"})
-
-
-@dataclass(frozen=True)
-class Pair:
-    """A verb on a resource or subresource. ``name`` is set only if a rule names a single object."""
-
-    verb: str
-    group: str
-    resource: str
-    subresource: str = ""
-    name: str = ""
-
-    @property
-    def what(self) -> str:
-        """``secrets``, ``deployments.apps/scale``, ``configmaps 'ca'``."""
-        full = f"{self.resource}.{self.group}" if self.group else self.resource
-        return (
-            full
-            + (f"/{self.subresource}" if self.subresource else "")
-            + (f" {self.name!r}" if self.name else "")
-        )
-
-    @property
-    def granted_to_everybody(self) -> bool:
-        kind = self.group, self.resource
-        return kind in SELF_REVIEWS or any(
-            kind in distro.self_reviews for distro in PUBLIC_BINDINGS
-        )
-
-    @property
-    def tolerable(self) -> bool:
-        """Whether any user may have this permission, because it reveals nothing about other tenants."""
-        return self.granted_to_everybody or (
-            self.verb in READING and (self.group, self.resource) in HARMLESS
-        )
-
-
-@dataclass(eq=False)
-class Scan:
-    """The permissions of one persona in one scope: ``decided`` pairs, for which it got ``asked`` access reviews."""
-
-    persona: Persona
-    namespace: str
-    allowed: list[tuple[Pair, str]] = field(default_factory=list)
-    decided: int = 0
-    asked: int = 0
-    problems: list[str] = field(default_factory=list)
-    groups: frozenset[str] | None = None
-    """The API groups that the rules name; None if the list of rules may be incomplete."""
-    bindings: dict[Pair, list[str]] = field(default_factory=dict)
-    """The reason for each binding that grants an allowed pair. ``allowed`` has the first."""
-    spaces: Sequence[str] = ()
-    """The namespaces with the same bindings, for which the result holds."""
-    computed: bool = False
-
-    @property
-    def basis(self) -> str:
-        if self.computed:
-            return "computed from the RBAC rules, with a sample of access reviews"
-        if Authorizers.of(self.persona.cluster).may_grant_unseen(self.persona):
-            return "by access reviews, which do not show this user's cloud roles"
-        return "by access reviews"
-
-    @property
-    def where(self) -> str:
-        return self.namespace or "the cluster scope"
-
-    def reasons(
-        self, leave_out: Callable[[Pair], bool] = lambda pair: pair.granted_to_everybody
-    ) -> dict[str, list[Pair]]:
-        """Groups the allowed pairs by the reason, once for each binding that grants them. Omits those that the
-        distribution grants to all users."""
-        by_reason: dict[str, list[Pair]] = {}
-        for pair, first in self.allowed:
-            for reason in self.bindings.get(pair) or [first]:
-                is_default = any(
-                    distro.is_default(pair.verb, pair.what, reason)
-                    for distro in DEFAULT_PERMISSIONS
-                )
-                if not (leave_out(pair) or is_default):
-                    by_reason.setdefault(reason, []).append(pair)
-        return by_reason
-
-
-Questions = Mapping[Scan, Sequence[Pair]]
 
 
 def served_pairs(kinds: Iterable[Kind], *, namespaced: bool) -> list[Pair]:
@@ -152,55 +49,6 @@ def served_pairs(kinds: Iterable[Kind], *, namespaced: bool) -> list[Pair]:
         for name, verbs in sorted(kind.subresources.items()):
             pairs += [Pair(verb, kind.group, kind.plural, name) for verb in VERBS if verb in verbs]
     return pairs
-
-
-@dataclass(frozen=True)
-class Rule:
-    """One rule of a SelfSubjectRulesReview."""
-
-    verbs: frozenset[str]
-    groups: frozenset[str]
-    resources: frozenset[str]
-    names: tuple[str, ...] = ()
-
-    @classmethod
-    def of(cls, data: Mapping[str, Any]) -> Rule:
-        verbs, groups, resources = (
-            frozenset(data.get(key) or ()) for key in ("verbs", "apiGroups", "resources")
-        )
-        return cls(verbs, groups, resources, tuple(data.get("resourceNames") or ()))
-
-    def matches(self, pair: Pair) -> bool:
-        """Matches like RBAC, ignoring resource names (k8s.io/component-helpers/auth/rbac/validation)."""
-        if self.groups.isdisjoint((pair.group, "*")) or self.verbs.isdisjoint((pair.verb, "*")):
-            return False
-        if not pair.subresource:
-            return bool({pair.resource, "*"} & self.resources)
-        return bool(
-            {f"{pair.resource}/{pair.subresource}", f"*/{pair.subresource}", "*"} & self.resources
-        )
-
-
-def plan(
-    pairs: Sequence[Pair], rules: Sequence[Rule], turn: int = 0
-) -> tuple[list[Pair], list[Pair]]:
-    """Returns the pairs that match a rule, and one of the others for each resource and subresource. A rule with
-    resourceNames adds a pair for each name. ``turn`` rotates the verb that represents the others."""
-    matched: list[Pair] = []
-    unmatched: dict[tuple[str, str, str], list[Pair]] = {}
-    for pair in pairs:
-        hits = [rule for rule in rules if rule.matches(pair)]
-        if any(not rule.names for rule in hits):
-            matched.append(pair)
-            continue
-        names = sorted({name for rule in hits for name in rule.names})
-        matched += [replace(pair, name=name) for name in names]
-        unmatched.setdefault((pair.group, pair.resource, pair.subresource), []).append(pair)
-
-    sample = [
-        group[(number + turn) % len(group)] for number, group in enumerate(unmatched.values())
-    ]
-    return matched, sample
 
 
 def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str | Sequence[str]]]) -> list[Scan]:
@@ -234,153 +82,112 @@ def review_access(
     every rule, as on managed clusters, the ``telling`` pairs (default: all) are reviewed in every namespace, and each
     other pair in one of the persona's namespaces.
     """
-    # The linter imports this module, and starts no thread.
-    from concurrent.futures import ThreadPoolExecutor
+    by_cluster: dict[int, list[_Request]] = {}
+    for persona, where, pairs in questions:
+        namespaces = [where] if isinstance(where, str) else where
+        by_cluster.setdefault(id(persona.cluster), []).append(_Request(persona, namespaces, pairs))
 
-    listed = [
-        (persona, [where] if isinstance(where, str) else where, pairs)
-        for persona, where, pairs in questions
-    ]
     scans: list[Scan] = []
-    for cluster_questions in grouped(
-        (id(question[0].cluster), question) for question in listed
-    ).values():
-        authorizers = Authorizers.of(cluster_questions[0][0].cluster)
-        doubts = None
-        # Each new doubt replaces computed decisions with reviews.
-        while doubts != authorizers.doubts:
-            doubts = set(authorizers.doubts)
-            decided = {
-                Scan(persona, group[0], decided=len(pairs), spaces=group): pairs
-                for persona, spaces, pairs in cluster_questions
-                for group in (
-                    [[space] for space in spaces]
-                    if doubts & {ALLOWS_MORE, persona.identity}
-                    else [spaces]
-                )
-            }
-            with ThreadPoolExecutor(THREADS) as pool:
-                _decide(pool, authorizers, decided, () if ALLOWS_MORE in doubts else telling)
-        scans += decided
+    for requests in by_cluster.values():
+        scans += _review_cluster(requests, telling)
 
     for scan in scans:
         scan.problems.sort()  # threads have added them
     return scans
 
 
+class _Request(NamedTuple):
+    persona: Persona
+    namespaces: Sequence[str]
+    pairs: Sequence[Pair]
+
+
+def _review_cluster(requests: Sequence[_Request], telling: Sequence[Pair]) -> list[Scan]:
+    """Decides the requests for one cluster. Each new doubt starts again, with reviews for what was computed."""
+    # The linter imports this module, and starts no thread.
+    from concurrent.futures import ThreadPoolExecutor
+
+    authorizers = Authorizers.of(requests[0].persona.cluster)
+    while True:
+        doubts = set(authorizers.doubts)
+        scans = _new_scans(requests, doubts)
+        with ThreadPoolExecutor(THREADS) as pool:
+            _decide(pool, authorizers, scans, () if ALLOWS_MORE in doubts else telling)
+
+        if doubts == authorizers.doubts:
+            return list(scans)
+
+
+def _new_scans(requests: Sequence[_Request], doubts: set[Hashable]) -> Questions:
+    scans = {}
+    for persona, namespaces, pairs in requests:
+        groups = [namespaces]
+        if ALLOWS_MORE in doubts or persona.identity in doubts:
+            # The bindings do not explain the server's decisions, so no namespace stands for another.
+            groups = [[namespace] for namespace in namespaces]
+
+        for group in groups:
+            scans[Scan(persona, group[0], decided=len(pairs), spaces=group)] = pairs
+    return scans
+
+
 def _decide(
     pool: Executor, authorizers: Authorizers, scans: Questions, telling: Sequence[Pair]
 ) -> None:
+    """Fills in the allowed pairs of each scan: from its rules if they explain everything, or else by reviews."""
     scope_counts = Counter(scan.persona for scan in scans)
-    by_identity = grouped((scan.persona.identity, scan) for scan in scans).values()
-    rule_lists = dict(
-        chain.from_iterable(pool.map(lambda group: [(s, rules_of(s)) for s in group], by_identity))
-    )
+    rule_lists = _read_rules(pool, scans)
     plans: dict[Hashable, tuple[list[Pair], list[Pair]]] = {}
     denied: dict[Scan, list[Pair]] = {}
     for turn, (scan, pairs) in enumerate(scans.items()):
         rules, complete = rule_lists[scan] or ([], False)
-        complete &= ALLOWS_MORE not in authorizers.doubts
-        scan.groups = frozenset().union(*(rule.groups for rule in rules)) if complete else None
-        scan.computed = complete and authorizers.only_rbac
-        variant = (tuple(rules), id(pairs))
-        if variant not in plans:
+        if complete and ALLOWS_MORE not in authorizers.doubts:
+            scan.groups = frozenset().union(*(rule.groups for rule in rules))
+            scan.computed = authorizers.only_rbac
+
+        # Most personas have the same rules.
+        key = tuple(rules), id(pairs)
+        if key not in plans:
             matched, unmatched = plan(pairs, rules, turn)
-            plans[variant] = (
-                matched,
-                [pair for pair in unmatched if not pair.name or pair not in matched],
-            )
+            unmatched = [pair for pair in unmatched if not pair.name or pair not in matched]
+            plans[key] = matched, unmatched
 
-        matched, unmatched = plans[variant]
+        matched, unmatched = plans[key]
         if scan.computed:
-            scan.allowed, denied[scan] = [(pair, "") for pair in matched], unmatched
-            continue
-
-        scopes = scope_counts[scan.persona]
-        to_review = list(
-            dict.fromkeys(
-                chain(telling, pairs[turn % scopes :: scopes] if telling else pairs, matched)
-            )
-        )
-        scan.decided = len(to_review) if telling else scan.decided
-        reasons = _review(pool, [(scan, scan.namespace, pair) for pair in to_review])
-        scan.allowed = [
-            (pair, reason) for pair, reason in zip(to_review, reasons, strict=True) if reason
-        ]
+            scan.allowed = [(pair, "") for pair in matched]  # trace_bindings adds the reasons
+            denied[scan] = unmatched
+        elif telling:
+            scopes = scope_counts[scan.persona]
+            own_share = pairs[turn % scopes :: scopes]
+            scan.decided = _decide_by_reviews(pool, scan, [*telling, *own_share, *matched])
+        else:
+            _decide_by_reviews(pool, scan, [*pairs, *matched])
 
     trace_bindings(list(scans))
-    _confirm(pool, authorizers, denied)
+    confirm(partial(_review, pool), authorizers, denied)
 
 
-def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> None:
-    """Reviews a sample of the computed decisions, and records where the server contradicts them."""
-    confirmed = set(authorizers.confirmed)
-    allows = [
-        (s, s.namespace, pair)
-        for s in denied
-        for pair in _allowed_sample(s, confirmed, authorizers.doubts)
-    ]
-    answers = _review(pool, [*allows, *_denied_sample(denied, confirmed)])
-    if any(answers[len(allows) :]):
-        authorizers.doubts.add(ALLOWS_MORE)
+def _read_rules(
+    pool: Executor, scans: Iterable[Scan]
+) -> dict[Scan, tuple[list[Rule], bool] | None]:
+    """Returns `rules_of` each scan. The scans of one identity are read one after the other."""
 
-    for scan, reviewed in grouped(
-        (s, (p, answer)) for (s, _, p), answer in zip(allows, answers, strict=False)
-    ).items():
-        if any(answer == "" and pair in scan.bindings for pair, answer in reviewed):
-            authorizers.doubts.add(DENIES_MORE)
-        reasons = dict(reviewed)
-        scan.allowed = [
-            (p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)
-        ]
+    def read(group: list[Scan]) -> dict[Scan, tuple[list[Rule], bool] | None]:
+        return {scan: rules_of(scan) for scan in group}
 
-    if None not in answers:
-        authorizers.confirmed.update(confirmed - authorizers.confirmed.keys())
+    by_identity = grouped((scan.persona.identity, scan) for scan in scans)
+    rule_lists = {}
+    for part in pool.map(read, by_identity.values()):
+        rule_lists.update(part)
+    return rule_lists
 
 
-def _allowed_sample(scan: Scan, confirmed: set[Hashable], doubts: set[Hashable]) -> Iterator[Pair]:
-    """Yields the pairs that no binding explains, one pair for each binding or few pairs that make a finding, and one
-    for each new resource and verb."""
-    bindings: set[Hashable] = set()
-    for pair, _ in scan.allowed:
-        is_new = _add(confirmed, ("allowed", pair.what), ("allowed", pair.verb))
-        reasons = scan.bindings.get(pair)
-        is_finding = not pair.tolerable and (
-            _add(bindings, *reasons or ()) or scan.decided <= SAMPLES
-        )
-        if is_new or is_finding or not reasons or DENIES_MORE in doubts:
-            yield pair
-
-
-def _denied_sample(denied: Questions, confirmed: set[Hashable]) -> Iterator[tuple[Scan, str, Pair]]:
-    """Yields a review for each new identity, namespace and resource, and for at least `SAMPLES` scans."""
-    scans = [scan for scan, pairs in denied.items() if pairs]
-    for turn, scan in enumerate(scans):
-        pairs = denied[scan]
-        spaces = scan.spaces
-        if _add(confirmed, scan.persona.identity) or turn % max(1, len(scans) // SAMPLES) == 0:
-            space = spaces[turn % len(spaces)]
-            pair = pairs[turn % len(pairs)]
-            confirmed |= {("namespace", space), ("denied", pair.what)}
-            yield scan, space, pair
-
-    for alike in grouped((id(denied[scan]), scan) for scan in scans).values():
-        pairs = denied[alike[0]]
-        spaces_of = {space: scan for scan in alike for space in scan.spaces}
-        for (space, scan), pair in zip(spaces_of.items(), cycle(pairs)):
-            if _add(confirmed, ("namespace", space)):
-                yield scan, space, pair
-
-        for scan, pair in zip(cycle(alike), pairs):
-            if _add(confirmed, ("denied", pair.what)):
-                yield scan, scan.namespace, pair
-
-
-def _add(existing: set[Hashable], *keys: Hashable) -> bool:
-    """Adds the keys, and returns whether one of them is new."""
-    is_new = not existing.issuperset(keys)
-    existing.update(keys)
-    return is_new
+def _decide_by_reviews(pool: Executor, scan: Scan, pairs: Iterable[Pair]) -> int:
+    """Reviews each pair once, and returns their number."""
+    unique = list(dict.fromkeys(pairs))
+    reasons = _review(pool, [(scan, scan.namespace, pair) for pair in unique])
+    scan.allowed = [(pair, reason) for pair, reason in zip(unique, reasons, strict=True) if reason]
+    return len(unique)
 
 
 def trace_bindings(scans: Sequence[Scan]) -> None:
@@ -394,20 +201,21 @@ def trace_bindings(scans: Sequence[Scan]) -> None:
         return
 
     for scan in allowed:
-        for reason, listed in (
-            rbac[id(scan.persona.cluster)].by_reason(*scan.persona.identity, scan.namespace).items()
-        ):
+        cluster_rules = rbac[id(scan.persona.cluster)]
+        by_reason = cluster_rules.by_reason(*scan.persona.identity, scan.namespace)
+        for reason, listed in by_reason.items():
             rules = [Rule.of(rule) for rule in listed]
             for pair, _ in scan.allowed:
-                if any(
-                    rule.matches(pair) and (not rule.names or pair.name in rule.names)
-                    for rule in rules
-                ):
+                if any(_grants(rule, pair) for rule in rules):
                     scan.bindings.setdefault(pair, []).append(reason)
 
         scan.allowed = [
             (pair, scan.bindings.get(pair, [reason])[0]) for pair, reason in scan.allowed
         ]
+
+
+def _grants(rule: Rule, pair: Pair) -> bool:
+    return rule.matches(pair) and (not rule.names or pair.name in rule.names)
 
 
 def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:
@@ -435,10 +243,10 @@ def _shared(rule: Rule) -> Rule:
     return rule
 
 
-def _review(pool: Executor, questions: Sequence[tuple[Scan, str, Pair]]) -> list[str | None]:
+def _review(pool: Executor, questions: Sequence[Review]) -> list[str | None]:
     """Returns the reason for each allowed pair, "" for a denied one, and None after an error."""
 
-    def ask(question: tuple[Scan, str, Pair]) -> str | None:
+    def ask(question: Review) -> str | None:
         scan, namespace, pair = question
         body = scan.persona.review(**vars(pair), namespace=namespace)
         try:
@@ -462,14 +270,18 @@ def listing(pairs: Iterable[Pair], most: int = 12) -> str:
     """Formats permissions grouped by resource: ``get, list secrets; create pods/exec; …``."""
     verbs = _verbs_by_resource(pairs)
     shown = "; ".join(f"{', '.join(names)} {resource}" for resource, names in verbs[:most])
-    return shown + (f"; and {len(verbs) - most} more resources" if len(verbs) > most else "")
+    if len(verbs) > most:
+        return f"{shown}; and {len(verbs) - most} more resources"
+    return shown
 
 
 def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
     """Formats permissions for a cause code, so that additional permissions produce a new finding."""
     verbs = _verbs_by_resource(pairs)
     shown = ";".join(f"{','.join(names)} {resource}" for resource, names in verbs[:most])
-    return shown + (f":{len(verbs) - most}" if len(verbs) > most else "")
+    if len(verbs) > most:
+        return f"{shown}:{len(verbs) - most}"
+    return shown
 
 
 def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:
@@ -487,4 +299,5 @@ def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant
 
 
 def pairs_of_tenants(tenants: Sequence[Any]) -> Iterator[tuple[Any, Any]]:
+    """Returns every ordered pair of two different tenants."""
     return permutations(tenants, 2)
