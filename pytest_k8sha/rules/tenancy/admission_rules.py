@@ -122,18 +122,22 @@ class AdmissionRule:
 
 def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -> set[str]:
     """The operations that the rules match for all objects of a namespaced resource, whatever their names."""
-    operations = {
-        operation
-        for rule in rules
-        if {group, "*"} & {*(rule.get("apiGroups") or ())}
-        and {resource, f"{resource}/*", "*", "*/*"} & {*(rule.get("resources") or ())}
-        and rule.get("scope") != "Cluster"
-        and not rule.get("resourceNames")
-        for operation in rule.get("operations") or ()
-    }
-    if "*" not in operations:
-        return operations
-    return {"CREATE", "UPDATE", "DELETE", "CONNECT"}
+    operations: set[str] = set()
+    for rule in rules:
+        if _covers(rule, group, resource):
+            operations.update(rule.get("operations") or ())
+
+    if "*" in operations:
+        return {"CREATE", "UPDATE", "DELETE", "CONNECT"}
+    return operations
+
+
+def _covers(rule: Mapping[str, Any], group: str, resource: str) -> bool:
+    if rule.get("scope") == "Cluster" or rule.get("resourceNames"):
+        return False
+    if {group, "*"}.isdisjoint(rule.get("apiGroups") or ()):
+        return False
+    return not {resource, f"{resource}/*", "*", "*/*"}.isdisjoint(rule.get("resources") or ())
 
 
 def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
@@ -150,41 +154,42 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
 
     try:
         bindings = cluster.snapshot.current(API, "ValidatingAdmissionPolicyBinding")
-        policies = {
-            name_of(p): p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")
-        }
+        policies = cluster.snapshot.current(API, "ValidatingAdmissionPolicy")
     except NotEvaluated:  # the cluster does not serve these kinds
         return rules
 
+    by_name = {name_of(obj): obj for obj in policies}
     for binding in bindings:
-        policy_object = policies.get(binding["spec"]["policyName"])
-        if policy_object is None:
-            continue
-
-        name = f"policy {name_of(policy_object)}"
-        spec = policy_object["spec"]
-        constraints = spec.get("matchConstraints") or {}
-        matching = binding["spec"].get("matchResources") or {}
-        skip_reason = _elsewhere(name, constraints, namespace, labels)
-        skip_reason = skip_reason or _elsewhere(
-            f"binding {name_of(binding)}", matching, namespace, labels
-        )
-        actions = tuple(binding["spec"].get("validationActions") or ())
-        policy = spec.get("failurePolicy", "Fail")
-        parts, narrowed = (
-            tuple(part.get("resourceRules") or ()) for part in (constraints, matching)
-        )
-        excluded = tuple(
-            rule
-            for part in (constraints, matching)
-            for rule in part.get("excludeResourceRules") or ()
-        )
-        rules.append(
-            AdmissionRule(
-                name, policy_object, parts, policy, actions, skip_reason, narrowed, excluded
-            )
-        )
+        bound = by_name.get(binding["spec"]["policyName"])
+        if bound is not None:
+            rules.append(_rule_of_policy(bound, binding, namespace, labels))
     return rules
+
+
+def _rule_of_policy(
+    policy: Mapping[str, Any], binding: Mapping[str, Any], namespace: str, labels: Mapping[str, str]
+) -> AdmissionRule:
+    """A request must match both the policy and its binding, and either can exclude it."""
+    name = f"policy {name_of(policy)}"
+    of_policy = policy["spec"].get("matchConstraints") or {}
+    of_binding = binding["spec"].get("matchResources") or {}
+
+    skip_reason = _elsewhere(name, of_policy, namespace, labels)
+    if not skip_reason:
+        skip_reason = _elsewhere(f"binding {name_of(binding)}", of_binding, namespace, labels)
+
+    excluded = list(of_policy.get("excludeResourceRules") or ())
+    excluded += of_binding.get("excludeResourceRules") or ()
+    return AdmissionRule(
+        name=name,
+        obj=policy,
+        rules=tuple(of_policy.get("resourceRules") or ()),
+        failure_policy=policy["spec"].get("failurePolicy", "Fail"),
+        actions=tuple(binding["spec"].get("validationActions") or ()),
+        elsewhere=skip_reason,
+        narrowed=tuple(of_binding.get("resourceRules") or ()),
+        excluded=tuple(excluded),
+    )
 
 
 def _elsewhere(

@@ -5,7 +5,7 @@ They only make the pods of checks admissible. They are not expectations, so no c
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -40,18 +40,22 @@ def find(
     if is_accepted(default):
         return default
 
-    by_image = {
-        p["spec"]["containers"][0]["image"]: p
-        for p in cluster.snapshot.list("v1", "Pod", namespace)
-    }
+    def first_accepted(candidates: Iterable[Fields], otherwise: Fields) -> Fields:
+        for candidate in candidates:
+            if is_accepted(candidate):
+                return candidate
+        return otherwise
+
+    pods = cluster.snapshot.list("v1", "Pod", namespace)
+    by_image = {pod["spec"]["containers"][0]["image"]: pod for pod in pods}
     examples = [Fields(dict(labels_of(pod)), image) for image, pod in by_image.items()]
-    fields = next(filter(is_accepted, examples[:_MAX_EXAMPLES]), default)
+    fields = first_accepted(examples[:_MAX_EXAMPLES], default)
+
     # So that, if possible, no Service, budget or controller selects the new pods.
     for key in list(fields.labels):
         remaining = {name: value for name, value in fields.labels.items() if name != key}
-        neutral = (
-            replace(fields, labels=labels) for labels in (remaining, {**remaining, key: "k8sha"})
-        )
-        fields = next(filter(is_accepted, neutral), fields)
+        without_label = replace(fields, labels=remaining)
+        with_other_value = replace(fields, labels={**remaining, key: "k8sha"})
+        fields = first_accepted([without_label, with_other_value], fields)
 
-    return next(filter(is_accepted, [replace(fields, image=default.image)]), fields)
+    return first_accepted([replace(fields, image=default.image)], fields)

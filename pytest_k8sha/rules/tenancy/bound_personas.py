@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from itertools import chain, count
 from typing import Any
 
 ROLES = (
@@ -68,41 +67,59 @@ def personas(
     left_out = []
     # A group represents all of its members, so it takes precedence over a single user.
     for subject in sorted(roles, key=lambda name: (not name.startswith("Group "), name)):
-        kind, _, name = subject.partition(" ")
         bound_roles = frozenset(roles[subject])
         if bound_roles in chosen:
-            left_out.append(name)
+            left_out.append(subject.partition(" ")[2])
             continue
 
         role_names = {role for _, role in bound_roles}
-        base = persona_role(role_names)
         in_use = {persona.role for persona in chosen.values()}
-        role = next(
-            free for free in chain([base], (f"{base}-{n}" for n in count(2))) if free not in in_use
-        )
-        reason = f"{kind.lower()} {name} is bound to {', '.join(sorted(role_names))}"
-        user, groups = (f"member-of-{slug(name)}", (name,)) if kind == "Group" else (name, ())
-        chosen[bound_roles] = FoundPersona(role, user, groups, reason=reason)
+        role = _unused_role(persona_role(role_names), in_use)
+        chosen[bound_roles] = _persona_for(subject, role, role_names)
 
     if not chosen:
         reason = "no user or group of this tenant has a RoleBinding, so the default service account is used"
         return [FoundPersona("workload", account="default", reason=reason)], []
 
-    order = {role: number for number, (role, _) in enumerate(ROLES)}
-    ranked = sorted(
-        chosen.values(), key=lambda p: (order.get(p.role.partition("-")[0], len(order)), p.role)
-    )
-    return ranked, sorted(left_out)
+    return sorted(chosen.values(), key=_most_privileged_first), sorted(left_out)
+
+
+def _unused_role(role: str, in_use: Collection[str]) -> str:
+    """Returns the role name, with a number appended if another persona already has it."""
+    name = role
+    number = 1
+    while name in in_use:
+        number += 1
+        name = f"{role}-{number}"
+    return name
+
+
+def _persona_for(subject: str, role: str, bound_roles: Collection[str]) -> FoundPersona:
+    kind, _, name = subject.partition(" ")
+    reason = f"{kind.lower()} {name} is bound to {', '.join(sorted(bound_roles))}"
+    if kind == "Group":
+        # The cluster does not know the members of a group, so a placeholder stands for them.
+        return FoundPersona(role, f"member-of-{slug(name)}", (name,), reason=reason)
+    return FoundPersona(role, name, reason=reason)
+
+
+def _most_privileged_first(persona: FoundPersona) -> tuple[int, str]:
+    known = [role for role, _ in ROLES]
+    role = persona.role.partition("-")[0]
+    rank = known.index(role) if role in known else len(known)
+    return rank, persona.role
 
 
 def persona_role(names: Collection[str]) -> str:
     """Returns the most privileged role that the ClusterRole names indicate. An unknown name is used as the role."""
-    parts = {part for name in names for part in re.split(r"[^a-z]+", name.lower())}
-    return (
-        next((role for role, keywords in ROLES if parts & set(keywords)), "")
-        or slug(min(names))
-        or "user"
-    )
+    words: set[str] = set()
+    for name in names:
+        words.update(re.split(r"[^a-z]+", name.lower()))
+
+    for role, keywords in ROLES:
+        if words.intersection(keywords):
+            return role
+    return slug(min(names)) or "user"
 
 
 def slug(text: str) -> str:

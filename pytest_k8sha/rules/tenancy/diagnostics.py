@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
@@ -97,35 +97,40 @@ def collect(
     finding_list = list(findings)
     persona_list = list(personas)
 
-    def part(work: Callable[[Reader], None]) -> tuple[Reader, Callable[[], None]]:
-        reader = Reader(cluster, deadline, masks)
-        return reader, lambda: work(reader)
+    def new_job(read: Callable[[Reader], None]) -> _Job:
+        return _Job(Reader(cluster, deadline, masks), read)
 
-    jobs = (
-        [part(lambda reader: grants.tell(reader, finding_list, persona_list))]
-        if finding_list
-        else []
-    )
-    parts = [part(partial(_namespace, name=name)) for name in names[:NAMESPACES]] + [part(_nodes)]
-    jobs += [(reader, lambda: None) for reader in finished] or parts
+    jobs = []
+    if finding_list:
+        jobs.append(new_job(lambda reader: grants.tell(reader, finding_list, persona_list)))
+
+    if finished:
+        state_jobs = [_Job(reader, lambda _: None) for reader in finished]
+    else:
+        state_jobs = [new_job(partial(_read_namespace, name=name)) for name in names[:NAMESPACES]]
+        state_jobs.append(new_job(_read_nodes))
+    jobs += state_jobs
+
     pool = ThreadPoolExecutor(WORKERS)
-    futures = [pool.submit(work) for _, work in jobs]
+    futures = [pool.submit(job.read, job.reader) for job in jobs]
     late = wait(futures, timeout=deadline.left).not_done
     pool.shutdown(wait=False, cancel_futures=True)
+
+    # Only a complete state is kept for the next failed check.
     if not (finished or late or deadline.passed or any(future.exception() for future in futures)):
-        finished.extend(reader for reader, _ in parts)
+        finished.extend(job.reader for job in state_jobs)
 
     diagnosis = Diagnosis()
     missing: list[str] = []
-    for (reader, _), future in zip(jobs, futures, strict=True):
-        for section, line, notable in list(reader.lines):
+    for job, future in zip(jobs, futures, strict=True):
+        reader = job.reader
+        for section, line, notable in list(reader.lines):  # a late job may still add lines
             diagnosis.add(section, masks.text(line), notable=notable)
 
         missing += reader.missing
         if future in late:
-            missing.append(
-                f"{reader.at or 'a part that was not started'} and the remaining parts: timed out"
-            )
+            part = reader.at or "a part that was not started"
+            missing.append(f"{part} and the remaining parts: timed out")
         elif future.exception() is not None:
             missing.append(f"{reader.at}: {future.exception()}")
 
@@ -137,7 +142,14 @@ def collect(
     return diagnosis
 
 
-def _namespace(reader: Reader, name: str) -> None:
+class _Job(NamedTuple):
+    """One part of the collection. ``read`` adds its lines to ``reader``."""
+
+    reader: Reader
+    read: Callable[[Reader], None]
+
+
+def _read_namespace(reader: Reader, name: str) -> None:
     listed: dict[str, list[Obj] | None] = {}
     reader.at = f"namespace {name}"
     try:
@@ -172,7 +184,7 @@ def _namespace(reader: Reader, name: str) -> None:
         )
 
 
-def _nodes(reader: Reader) -> None:
+def _read_nodes(reader: Reader) -> None:
     for node in reader.list("nodes", "/api/v1/nodes") or []:
         line, notable = object_summary.node(node)
         reader.tell("nodes", line, notable=notable)

@@ -256,16 +256,19 @@ def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona
     if len(grants) > MAX_FINDINGS:
         reader.missing.append(f"{SECTION}: {len(grants) - MAX_FINDINGS} more grants")
 
-    refs = {
-        ref for finding in listed if finding.object for ref in (finding.object, *finding.related)
-    }
-    # Of a user's check.
+    refs: set[ObjectRef] = set()
+    for finding in listed:
+        if finding.object:
+            refs.update((finding.object, *finding.related))
+
+    # A user's check may name a persona only in the text of its subject.
     subjects = "\n".join(finding.subject for finding in listed if finding.object is None)
-    affected = [
-        p
-        for p in personas
-        if p.user in subjects or {p.ref, ObjectRef.for_name(p.user, "User")} & refs
-    ]
+    affected = []
+    for persona in personas:
+        own_refs = {persona.ref, ObjectRef.for_name(persona.user, "User")}
+        if persona.user in subjects or own_refs & refs:
+            affected.append(persona)
+
     if affected:
         _report_personas(reader, affected[:MAX_FINDINGS])
 
@@ -314,11 +317,11 @@ def _report_personas(reader: Reader, personas: list[Persona]) -> None:
 
 def _binds(binding: dict[str, Any], persona: Persona) -> bool:
     namespace = binding["metadata"].get("namespace", "")
-    return any(
-        subject_name(subject, namespace)
-        in (persona.groups if subject["kind"] == "Group" else (persona.user,))
-        for subject in binding.get("subjects") or []
-    )
+    for subject in binding.get("subjects") or []:
+        names = persona.groups if subject["kind"] == "Group" else (persona.user,)
+        if subject_name(subject, namespace) in names:
+            return True
+    return False
 
 
 def _path(kind: str, name: str, namespace: str) -> str:

@@ -43,7 +43,7 @@ def by_kubeconfig(cluster: Cluster, path: str, context: str, persona: Persona) -
         chosen.connector(cluster.private), guard=cluster.guard, private=cluster.private, who=persona.role,
         discovery=cluster.client.discovery,
     )  # fmt: skip
-    if not _same(cluster, chosen, client):
+    if not _is_same_cluster(cluster, chosen, client):
         raise EnvironmentFailure(
             f"cannot verify that context {chosen.name} of {path} points to cluster {cluster.name}: it has "
             "a different server and certificate authority, and its kube-system namespace cannot be compared",
@@ -70,17 +70,19 @@ def problem(persona: Persona) -> str:
     return ""
 
 
-def _same(cluster: Cluster, chosen: Context, client: Client) -> bool:
+def _is_same_cluster(cluster: Cluster, chosen: Context, client: Client) -> bool:
+    """Whether a persona's kubeconfig leads to the cluster of the administrator."""
     admin = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
     if admin.server == chosen.server:
         return True
 
-    admin_ca, persona_ca = (
-        [c.config["clusters"][0]["cluster"].get(key) for key in _CA] for c in (admin, chosen)
-    )
-    if any(a and a == b for a, b in zip(admin_ca, persona_ca, strict=True)):
-        return True
+    admin_server = admin.config["clusters"][0]["cluster"]
+    persona_server = chosen.config["clusters"][0]["cluster"]
+    for key in _CA:
+        if admin_server.get(key) and admin_server[key] == persona_server.get(key):
+            return True
 
+    # A proxy has its own address and certificate authority, but shows the same objects.
     path = "/api/v1/namespaces/kube-system"
     try:
         return bool(

@@ -9,8 +9,6 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import LABEL_OWNER, LABEL_RUN, PLATFORM
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.denial import WEBHOOK, Denial
@@ -99,28 +97,30 @@ NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint(
 
 
 def is_managed_label(key: str) -> bool:
+    """Returns whether a namespace manager controls the label with this key."""
     return any(manager.controls_label(key) for manager in NAMESPACE_MANAGERS)
 
 
 def shared_quota_in(denial: Denial) -> str:
     """Returns the quota of several namespaces that a manager's webhook names in a denial; empty for any other."""
-    patterns = [
-        manager.quota_denial
-        for manager in NAMESPACE_MANAGERS
-        if manager.quota_denial and denial.by == WEBHOOK
-    ]
-    return next(
-        (match["name"] for pattern in patterns if (match := re.search(pattern, denial.message))), ""
-    )
+    if denial.by != WEBHOOK:
+        return ""
+
+    for manager in NAMESPACE_MANAGERS:
+        if manager.quota_denial:
+            match = re.search(manager.quota_denial, denial.message)
+            if match:
+                return match["name"]
+    return ""
 
 
 def confining_webhook(cluster: Cluster, reason: str) -> str:
-    return next(
-        filter(
-            None, (manager.confining_webhook(cluster, reason) for manager in NAMESPACE_MANAGERS)
-        ),
-        "",
-    )
+    """Returns the `NamespaceManager.confining_webhook` of any manager, or an empty string."""
+    for manager in NAMESPACE_MANAGERS:
+        webhook = manager.confining_webhook(cluster, reason)
+        if webhook:
+            return webhook
+    return ""
 
 
 def metadata_remedy(cluster: Cluster, reason: str) -> str:
@@ -138,41 +138,58 @@ def platform_namespaces(
 ) -> dict[str, str]:
     """Returns the namespaces that belong to no tenant, each with the reason. ``bound`` is as for `group`, and ``keys``
     are label keys that take precedence over `default_keys`."""
-    metas = [space["metadata"] for space in namespaces if _is_candidate(space["metadata"])]
+    metas = _candidates(namespaces)
     keys = [*keys, *default_keys(metas)]
-    labelled = {
-        meta["name"]: next(filter(None, (_by_label(meta, key) for key in keys)), None)
-        for meta in metas
-    }
+    labelled = {meta["name"]: _by_first_label(meta, keys) for meta in metas}
     owners = labelled | managed(metas)  # a tenant cannot change what its manager records
 
-    def reason(name: str, meta: Mapping[str, Any]) -> str:
+    platform = {}
+    for meta in metas:
+        name = meta["name"]
         owner = owners[name]
-        share = evidence.add_on_share.get(name)
         if is_system(name) or any(manager.is_system(meta) for manager in NAMESPACE_MANAGERS):
-            return "a namespace of the cluster itself"
-        if name == "default" and not labelled[name]:
-            return UNUSED if share is None else ""
-        if owner and owner == owners.get("kube-system"):
-            return f"{owner.reason}, like kube-system"
-        if owner:
-            is_trusted = not owner.system and name not in evidence.self_labelled
-            if owner.name == PLATFORM and is_trusted:
-                return owner.reason
-            return ""
-        if is_add_on(name) or (PROGRAM.fullmatch(name) and share != 0 and not bound.get(name)):
-            return BY_NAME
+            reason = "a namespace of the cluster itself"
+        elif name == "default" and not labelled[name]:
+            reason = "" if name in evidence.add_on_share else UNUSED
+        elif owner:
+            reason = _platform_by_owner(name, owner, owners.get("kube-system"), evidence)
+        else:
+            reason = _platform_by_guess(name, evidence, has_users=bool(bound.get(name)))
 
-        by_evidence = (
-            "k8sha's own"
-            if name in evidence.own_namespaces
-            else BY_ROLES
-            if share and share > 0.5
-            else ""
-        )
-        return "" if bound.get(name) else by_evidence
+        if reason:
+            platform[name] = reason
+    return platform
 
-    return {meta["name"]: text for meta in metas if (text := reason(meta["name"], meta))}
+
+def _platform_by_owner(
+    name: str, owner: Owner, system_owner: Owner | None, evidence: Evidence
+) -> str:
+    """Returns why a namespace with an owner is the platform's; empty if it is a tenant's."""
+    if owner == system_owner:
+        return f"{owner.reason}, like kube-system"
+
+    # A tenant that can label its namespace must not be able to hide from the checks that way.
+    is_trusted = not owner.system and name not in evidence.self_labelled
+    if owner.name == PLATFORM and is_trusted:
+        return owner.reason
+    return ""
+
+
+def _platform_by_guess(name: str, evidence: Evidence, *, has_users: bool) -> str:
+    """Returns why a namespace without an owner seems to be the platform's; empty if it does not."""
+    if is_add_on(name):
+        return BY_NAME
+    if has_users:
+        return ""
+
+    share = evidence.add_on_share.get(name)
+    if PROGRAM.fullmatch(name) and share != 0:
+        return BY_NAME
+    if name in evidence.own_namespaces:
+        return "k8sha's own"
+    if share and share > 0.5:
+        return BY_ROLES
+    return ""
 
 
 def group(
@@ -185,29 +202,29 @@ def group(
     ``label`` is the label key that takes precedence. Skips terminating namespaces and those of a run."""
     namespaces = list(namespaces)
     platform = platform or platform_namespaces(namespaces, bound, [label], Evidence())
-    objects = {
-        name_of(space): space["metadata"]
-        for space in namespaces
-        if _is_candidate(space["metadata"])
-    }
-    own_label = owner_label(objects.values())
-    by_manager = managed(list(objects.values()))
-    owners = {
-        name: _by_label(meta, label) or by_manager.get(name) or _by_label(meta, own_label)
-        for name, meta in objects.items()
-    }
-    tenant_namespaces = [name for name in objects if name not in platform]
-    by_owner = grouped((owner, name) for name in tenant_namespaces if (owner := owners[name]))
-    unlabelled = [name for name in tenant_namespaces if owners[name] is None]
+    metas = {meta["name"]: meta for meta in _candidates(namespaces)}
+    own_label = owner_label(metas.values())
+    by_manager = managed(list(metas.values()))
+
+    tenant_namespaces = [name for name in metas if name not in platform]
+    by_owner: dict[Owner, list[str]] = {}
+    unlabelled = []
+    for name in tenant_namespaces:
+        meta = metas[name]
+        owner = _by_label(meta, label) or by_manager.get(name) or _by_label(meta, own_label)
+        if owner:
+            by_owner.setdefault(owner, []).append(name)
+        else:
+            unlabelled.append(name)
+
     for names, owner in _by_bindings(unlabelled, bound, tenant_namespaces):
         by_owner.setdefault(owner, []).extend(names)
 
     groups = [
         NamespaceGroup(owner, _main_first(names, owner.name)) for owner, names in by_owner.items()
     ]
-    return Grouping(
-        tuple(sorted(groups, key=lambda entry: entry.owner.name)), dict(sorted(platform.items()))
-    )
+    groups.sort(key=lambda entry: entry.owner.name)
+    return Grouping(tuple(groups), dict(sorted(platform.items())))
 
 
 def managed(metas: Sequence[Mapping[str, Any]]) -> dict[str, Owner]:
@@ -218,18 +235,19 @@ def managed(metas: Sequence[Mapping[str, Any]]) -> dict[str, Owner]:
 
 def owner_label(metas: Iterable[Mapping[str, Any]]) -> str:
     """Returns the cluster's custom owner label: the most frequent key that ends in one of `OWNER_WORDS`, or empty."""
-    counts = Counter(
-        key
-        for meta in metas
-        for key, value in (meta.get("labels") or {}).items()
-        if value
-        and _last_word(key) in OWNER_WORDS
-        and not is_managed_label(key)
-        and key != LABEL_OWNER
-    )
-    return min(
-        counts, key=lambda key: (-counts[key], OWNER_WORDS.index(_last_word(key)), key), default=""
-    )
+    counts: Counter[str] = Counter()
+    for meta in metas:
+        labels = meta.get("labels") or {}
+        counts.update(key for key, value in labels.items() if value and _may_name_owner(key))
+
+    def rank(key: str) -> tuple[int, int, str]:
+        return -counts[key], OWNER_WORDS.index(_last_word(key)), key
+
+    return min(counts, key=rank, default="")
+
+
+def _may_name_owner(key: str) -> bool:
+    return _last_word(key) in OWNER_WORDS and not is_managed_label(key) and key != LABEL_OWNER
 
 
 def default_keys(metas: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -241,8 +259,22 @@ def _last_word(key: str) -> str:
     return re.split(r"[/._-]", key.lower())[-1]
 
 
-def _is_candidate(meta: Mapping[str, Any]) -> bool:
-    return not meta.get("deletionTimestamp") and LABEL_RUN not in (meta.get("labels") or {})
+def _candidates(namespaces: Iterable[Object]) -> list[Object]:
+    """Returns the metadata of the namespaces, except for those that are terminating or belong to a run."""
+    metas = []
+    for namespace in namespaces:
+        meta = namespace["metadata"]
+        if not meta.get("deletionTimestamp") and LABEL_RUN not in (meta.get("labels") or {}):
+            metas.append(meta)
+    return metas
+
+
+def _by_first_label(meta: Mapping[str, Any], keys: Iterable[str]) -> Owner | None:
+    for key in keys:
+        owner = _by_label(meta, key)
+        if owner:
+            return owner
+    return None
 
 
 def _by_label(meta: Mapping[str, Any], key: str) -> Owner | None:

@@ -1,9 +1,12 @@
 """Summarizes an object in one line, and flags anomalies. For Secrets, ConfigMaps, environment variables and
-annotations, only names are reported."""
+annotations, only names are reported.
+
+Each function is named after a kind. It returns the line, and whether the object is in an unusual state.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of, name_of, restart_count
@@ -11,39 +14,53 @@ from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of, na
 Obj = dict[str, Any]
 
 
+def _messages(status: Obj, value: str) -> list[str]:
+    """Returns the messages of the conditions whose ``status`` has this value."""
+    conditions = status.get("conditions") or []
+    return [each.get("message", "") for each in conditions if each.get("status") == value]
+
+
 def namespace(obj: Obj) -> tuple[str, bool]:
     status = obj.get("status") or {}
-    labels = labels_of(obj)
-    messages = [
-        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "True"
-    ]
     phase = status.get("phase", "?")
-    line = (
-        f"{name_of(obj)} {phase}, labels {' '.join(f'{k}={v}' for k, v in sorted(labels.items()))}"
-    )
-    return (f"{line}: {'; '.join(messages)}" if messages else line), phase != "Active"
+    labels = " ".join(f"{key}={value}" for key, value in sorted(labels_of(obj).items()))
+    line = f"{name_of(obj)} {phase}, labels {labels}"
+
+    # The conditions of a namespace say what holds up its deletion.
+    messages = _messages(status, "True")
+    if messages:
+        line = f"{line}: {'; '.join(messages)}"
+    return line, phase != "Active"
 
 
 def pod(obj: Obj) -> tuple[str, bool]:
+    spec = obj.get("spec", {})
     status = obj.get("status", {})
-    waiting = [
-        f"{c['name']} {why.get('reason', '')} {why.get('message', '')}"
-        for c in container_statuses(obj)
-        for why in (c.get("state") or {}).values()
-        if why and why.get("reason")
-    ]
-    failed_conditions = [
-        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "False"
-    ]
-    images = [c.get("image", "") for c in obj.get("spec", {}).get("containers") or []]
-    node = obj.get("spec", {}).get("nodeName", "no node")
-    line = f"{name_of(obj)} {status.get('phase', '?')} on {node}, image {', '.join(images)}"
-    restart_note = f"restarted {restarts(obj)} times" if restarts(obj) else ""
-    details = "; ".join(
-        filter(None, [restart_note, *waiting, *failed_conditions, status.get("message", "")])
-    )
-    healthy = status.get("phase") in {"Running", "Succeeded"} and not restart_note
-    return (f"{line}: {details}" if details else line), not healthy
+    images = ", ".join(container.get("image", "") for container in spec.get("containers") or [])
+    node = spec.get("nodeName", "no node")
+    line = f"{name_of(obj)} {status.get('phase', '?')} on {node}, image {images}"
+
+    details = []
+    if restarts(obj):
+        details.append(f"restarted {restarts(obj)} times")
+    details += _container_reasons(obj)
+    details += _messages(status, "False")
+    details.append(status.get("message", ""))
+
+    text = "; ".join(detail for detail in details if detail)
+    if text:
+        line = f"{line}: {text}"
+
+    healthy = status.get("phase") in {"Running", "Succeeded"} and not restarts(obj)
+    return line, not healthy
+
+
+def _container_reasons(obj: Obj) -> Iterator[str]:
+    """Yields why containers are waiting or have terminated."""
+    for container in container_statuses(obj):
+        for state in (container.get("state") or {}).values():
+            if state and state.get("reason"):
+                yield f"{container['name']} {state['reason']} {state.get('message', '')}"
 
 
 def restarts(obj: Obj) -> int:
@@ -67,10 +84,10 @@ def quota(obj: Obj) -> tuple[str, bool]:
 
 
 def limits(obj: Obj) -> tuple[str, bool]:
-    parts = [
-        f"{limit.get('type')} " + " ".join(f"{k}={v}" for k, v in limit.items() if k != "type")
-        for limit in obj.get("spec", {}).get("limits") or []
-    ]
+    parts = []
+    for limit in obj.get("spec", {}).get("limits") or []:
+        fields = " ".join(f"{key}={value}" for key, value in limit.items() if key != "type")
+        parts.append(f"{limit.get('type')} {fields}")
     return f"{name_of(obj)}: {'; '.join(parts)}", False
 
 

@@ -47,11 +47,9 @@ def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
 def _read(
     cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]
 ) -> tuple[dict[str, float], set[str]]:
-    own_namespaces = set(filter(has_own_name, names))
-    roles = cluster.snapshot.current(API_VERSION, "ClusterRole") if own_namespaces else []
-    read_only = {
-        name_of(role) for role in roles if all(map(_is_read_only, role.get("rules") or ()))
-    }
+    """Returns `Evidence.add_on_share` and `Evidence.own_namespaces`."""
+    own_namespaces = {name for name in names if has_own_name(name)}
+    read_only = _read_only_roles(cluster) if own_namespaces else set()
     add_on_accounts: set[tuple[str, ...]] = set()
     for binding in bindings:
         scope = binding["metadata"].get("namespace", "")
@@ -66,16 +64,28 @@ def _read(
                     if is_program_role and (from_chart or PROGRAM.fullmatch(home)):
                         add_on_accounts.add((home, *account))
 
+    shares = _shares_of_workloads(cluster, add_on_accounts)
+    return shares, own_namespaces - shares.keys()
+
+
+def _read_only_roles(cluster: Cluster) -> set[str]:
+    names = set()
+    for role in cluster.snapshot.current(API_VERSION, "ClusterRole"):
+        if all(_is_read_only(rule) for rule in role.get("rules") or ()):
+            names.add(name_of(role))
+    return names
+
+
+def _shares_of_workloads(cluster: Cluster, accounts: set[tuple[str, ...]]) -> dict[str, float]:
+    """Returns, for each namespace with workloads, the share of them that runs as one of the accounts."""
     workloads: dict[str, list[bool]] = defaultdict(list)
     for kind in ("Deployment", "StatefulSet", "DaemonSet"):
         for obj in cluster.snapshot.current("apps/v1", kind):
             home = obj["metadata"]["namespace"]
             name = value_at(obj, "spec.template.spec.serviceAccountName")
-            workloads[home].append((home, name) in add_on_accounts)
+            workloads[home].append((home, name) in accounts)
 
-    return {
-        name: sum(flags) / len(flags) for name, flags in workloads.items()
-    }, own_namespaces - workloads.keys()
+    return {name: sum(flags) / len(flags) for name, flags in workloads.items()}
 
 
 def _is_read_only(rule: Object) -> bool:

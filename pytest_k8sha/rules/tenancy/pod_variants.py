@@ -288,6 +288,9 @@ def variants(
 
 def minor_of(version: str) -> int:
     """Returns 36 for ``v1.36.3``, and 0 for an unknown format."""
-    parts = version.lstrip("v").split(".")
-    digits = "".join(c for c in parts[1] if c.isdigit()) if len(parts) > 1 else ""
-    return int(digits) if digits else 0
+    parts = version.split(".")
+    if len(parts) < 2:
+        return 0
+
+    digits = "".join(character for character in parts[1] if character.isdigit())
+    return int(digits or 0)

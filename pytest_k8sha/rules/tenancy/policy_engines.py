@@ -63,11 +63,13 @@ def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:
 
 def matches_namespace(match: Object, namespace: Mapping[str, Any]) -> bool:
     """Returns whether ``namespaces``, ``excludedNamespaces`` and ``namespaceSelector`` all select the namespace."""
-    return (
-        any(fnmatchcase(namespace["name"], pattern) for pattern in match.get("namespaces") or ["*"])
-        and not any(
-            fnmatchcase(namespace["name"], pattern)
-            for pattern in match.get("excludedNamespaces") or []
-        )
-        and selects(match.get("namespaceSelector") or {}, namespace.get("labels") or {})
-    )
+    name = namespace["name"]
+    included = match.get("namespaces") or ["*"]
+    if not any(fnmatchcase(name, pattern) for pattern in included):
+        return False
+
+    excluded = match.get("excludedNamespaces") or []
+    if any(fnmatchcase(name, pattern) for pattern in excluded):
+        return False
+
+    return selects(match.get("namespaceSelector") or {}, namespace.get("labels") or {})

@@ -42,20 +42,23 @@ class ProposedTenant:
 
     def as_dict(self) -> dict[str, Any]:
         """The entry as `pytest_k8sha.rules.tenancy.mapping.Mapped` reads it."""
-        expects: dict[str, Any] = {"podSecurity": "restricted"} if self.restricted else {}
-        if self.members:
-            expects["members"] = [*self.members]
-        return {
+        entry: dict[str, Any] = {
             "name": self.name,
-            "namespaces": [*self.namespaces],
+            "namespaces": list(self.namespaces),
             "personas": {persona.role: persona.as_dict() for persona in self.personas},
-            **({"expects": expects} if expects else {}),
-            **(
-                {"promises": [promise for promise in PROMISES if promise not in NOT_PROMISED]}
-                if self.system
-                else {}
-            ),
         }
+
+        expects: dict[str, Any] = {}
+        if self.restricted:
+            expects["podSecurity"] = "restricted"
+        if self.members:
+            expects["members"] = list(self.members)
+        if expects:
+            entry["expects"] = expects
+
+        if self.system:
+            entry["promises"] = [promise for promise in PROMISES if promise not in NOT_PROMISED]
+        return entry
 
 
 @dataclass(frozen=True)
@@ -86,40 +89,39 @@ class Proposal:
     def missed(self, mapping: MappingFile) -> list[Missed]:
         """Returns the tenant namespaces that the mapping lists neither under a tenant nor under ``platform``. If it has
         ``platform``, it must also list the namespaces that were assigned to the platform by a guess."""
-        owner_names = {
-            name: tenant.name for tenant in mapping.tenants for name in tenant.namespaces
-        }
+        owners: dict[str, str] = {}
+        for entry in mapping.tenants:
+            owners |= dict.fromkeys(entry.namespaces, entry.name)
+
+        def is_unlisted(namespace: str) -> bool:
+            return namespace not in owners and not mapping.is_platform(namespace)
+
         missed = []
         for tenant in self.tenants:
-            mapped = {owner_names[name] for name in tenant.namespaces if name in owner_names}
+            # The remedy names a mapped tenant only if exactly one has this name or one of these namespaces.
+            mapped = {owners[name] for name in tenant.namespaces if name in owners}
             mapped |= {entry.name for entry in mapping.tenants if entry.name == tenant.name}
-            owner = "".join(mapped) if len(mapped) == 1 else ""
-            missed += [
-                Missed(name, tenant.reason, owner)
-                for name in tenant.namespaces
-                if name not in owner_names and not mapping.is_platform(name)
-            ]
+            owner = mapped.pop() if len(mapped) == 1 else ""
+            for name in tenant.namespaces:
+                if is_unlisted(name):
+                    missed.append(Missed(name, tenant.reason, owner))
 
-        guessed = [
-            name
-            for name, why in self.platform.items()
-            if why in {BY_NAME, BY_ROLES} and mapping.platform
-        ]
-        return missed + [
-            Missed(name, f"assigned to the platform {self.platform[name]}", platform=True)
-            for name in guessed
-            if name not in owner_names and not mapping.is_platform(name)
-        ]
+        if mapping.platform:
+            for name, reason in self.platform.items():
+                if reason in {BY_NAME, BY_ROLES} and is_unlisted(name):
+                    missed.append(Missed(name, f"assigned to the platform {reason}", platform=True))
+        return missed
 
     def absent(self, mapping: MappingFile) -> list[str]:
         """The namespaces of the mapping that the cluster does not have."""
-        existing = {
-            *self.platform,
-            *(name for tenant in self.tenants for name in tenant.namespaces),
-        }
-        return [
-            name for tenant in mapping.tenants for name in tenant.namespaces if name not in existing
-        ]
+        existing = set(self.platform)
+        for tenant in self.tenants:
+            existing.update(tenant.namespaces)
+
+        absent = []
+        for entry in mapping.tenants:
+            absent += [name for name in entry.namespaces if name not in existing]
+        return absent
 
 
 def propose(
@@ -134,30 +136,35 @@ def propose(
     bound = bound_personas.subjects(bindings)
     grouping = namespace_owners.group(spaces, bound, label, platform)
     levels = {name_of(space): labels_of(space).get(ENFORCE) for space in spaces}
-    subjects = [
-        {s for name in entry.namespaces for s in bound.get(name, ())} for entry in grouping.groups
-    ]
-    foreign = {
-        subject for subject, tenant_count in Counter(chain(*subjects)).items() if tenant_count > 1
-    }
+
+    subjects = [_bound_in(entry.namespaces, bound) for entry in grouping.groups]
+    tenant_counts = Counter(chain.from_iterable(subjects))
+    shared = {subject for subject, count in tenant_counts.items() if count > 1}
+
     names: set[str] = set()
     tenants = []
-    for entry, bound_subjects in zip(grouping.groups, subjects, strict=True):
-        personas, members = bound_personas.personas(entry.namespaces, bound, foreign)
-        tenants.append(
-            ProposedTenant(
-                name=_name(entry.owner.name, names),
-                namespaces=entry.namespaces,
-                reason=entry.owner.reason,
-                personas=tuple(personas),
-                members=tuple(members),
-                shared=tuple(sorted(bound_subjects & foreign)),
-                system=entry.owner.system,
-                restricted=all(levels[name] == "restricted" for name in entry.namespaces),
-            )
+    for entry, own_subjects in zip(grouping.groups, subjects, strict=True):
+        personas, members = bound_personas.personas(entry.namespaces, bound, shared)
+        tenant = ProposedTenant(
+            name=_unused_name(entry.owner.name, names),
+            namespaces=entry.namespaces,
+            reason=entry.owner.reason,
+            personas=tuple(personas),
+            members=tuple(members),
+            shared=tuple(sorted(own_subjects & shared)),
+            system=entry.owner.system,
+            restricted=all(levels[name] == "restricted" for name in entry.namespaces),
         )
+        tenants.append(tenant)
 
     return Proposal(tuple(tenants), grouping.platform)
+
+
+def _bound_in(namespaces: Iterable[str], bound: bound_personas.Bound) -> set[str]:
+    subjects: set[str] = set()
+    for namespace in namespaces:
+        subjects.update(bound.get(namespace, ()))
+    return subjects
 
 
 def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None = None) -> Proposal:
@@ -169,7 +176,7 @@ def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None =
     )
 
 
-def _name(text: str, names_in_use: set[str]) -> str:
+def _unused_name(text: str, names_in_use: set[str]) -> str:
     """Returns an unused tenant name: a DNS label that starts with a letter."""
     label = slug(text) or "tenant"
     label = (label if label[0].isalpha() else f"t-{label}")[:NAME_LENGTH].strip("-")

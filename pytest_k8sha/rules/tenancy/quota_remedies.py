@@ -58,30 +58,40 @@ class QuotaRemedies:
             f"add {', '.join(resources)} to a ResourceQuota without scopes, above the current usage and with room for "
             "rolling updates"
         )
-        defaults = container_defaults(self.limit_ranges)
-        missing = [r.split(".") for r in resources if r in MANDATORY]
-        missing = [[part, name] for part, name in missing if name not in defaults[part]]
+        missing = self._without_default(resources)
         if not missing:
             return add
 
-        refused = [
-            pod
-            for part, name in missing
-            for pod, values in self._containers()
-            if _lacks(values, part, name)
-        ]
-        fields = [self._default_limit(name) for part, name in missing if part == "limits"]
+        refused = []
+        fields = []
+        for part, name in missing:
+            refused += [pod for pod, values in self._containers() if _lacks(values, part, name)]
+            if part == "limits":
+                fields.append(self._default_limit(name))
+
         # Without a default request, each container would request the default limit.
-        fields += [
-            f"a small defaultRequest.{name}" for name in dict.fromkeys(name for _, name in missing)
-        ]
-        examples = (
-            f", such as the replacements of {listed(sorted(refused), LISTED)}" if refused else ""
-        )
+        for name in dict.fromkeys(name for _, name in missing):
+            fields.append(f"a small defaultRequest.{name}")
+
+        examples = ""
+        if refused:
+            examples = f", such as the replacements of {listed(sorted(refused), LISTED)}"
+
+        lacking = " or ".join(f"{part}.{name}" for part, name in missing)
         return (
-            f"the quota will refuse new pods without {' or '.join(map('.'.join, missing))}{examples}: first create a "
+            f"the quota will refuse new pods without {lacking}{examples}: first create a "
             f"LimitRange of type Container with {' and '.join(fields)}; then {add}"
         )
+
+    def _without_default(self, resources: Sequence[str]) -> list[tuple[str, str]]:
+        """Returns the `MANDATORY` resources for which no LimitRange has a default, such as ``("limits", "cpu")``."""
+        defaults = container_defaults(self.limit_ranges)
+        missing = []
+        for resource in resources:
+            part, _, name = resource.partition(".")
+            if resource in MANDATORY and name not in defaults[part]:
+                missing.append((part, name))
+        return missing
 
     def add_priority_quota(self, name: str) -> str:
         """Adds a quota for a PriorityClass."""
@@ -100,15 +110,17 @@ class QuotaRemedies:
 
     def set_range(self, name: str) -> str:
         """Adds the minimum, maximum and ratio. Without defaults, the API server uses the maximum as the request."""
-        sizes = [
-            (parse(size), size, pod)
-            for pod, values in self._containers()
-            for part in ("requests", "limits")
-            if (size := (values.get(part) or {}).get(name))
-        ]
+        sizes = []
+        for pod, values in self._containers():
+            for part in ("requests", "limits"):
+                size = (values.get(part) or {}).get(name)
+                if size:
+                    sizes.append((parse(size), size, pod))
+
         current_range = ""
         if sizes:
-            (_, low, smallest), (_, high, largest) = min(sizes), max(sizes)
+            _, low, smallest = min(sizes)
+            _, high, largest = max(sizes)
             current_range = f" (now from {low} in {smallest} to {high} in {largest})"
 
         return (
@@ -118,19 +130,26 @@ class QuotaRemedies:
         )
 
     def _default_limit(self, name: str) -> str:
-        """A pod is invalid if a container gets a default limit below its own request."""
-        requests = [
-            (parse(request), request, pod)
-            for pod, values in self._containers()
-            if _lacks(values, "limits", name)
-            and (request := (values.get("requests") or {}).get(name))
-        ]
-        conditions = ["at least {1}, which {2} requests".format(*max(requests))] if requests else []
+        """Names the field for a default limit, with what its value must satisfy."""
+        # A pod is invalid if a container gets a default limit below its own request.
+        requests = []
+        for pod, values in self._containers():
+            request = (values.get("requests") or {}).get(name)
+            if request and _lacks(values, "limits", name):
+                requests.append((parse(request), request, pod))
+
+        conditions = []
+        if requests:
+            _, highest, pod = max(requests)
+            conditions.append(f"at least {highest}, which {pod} requests")
         if name == "memory":
             conditions.append(
                 "above the peak usage of the containers, which are OOM-killed at the limit"
             )
-        return f"default.{name}" + (f" ({', and '.join(conditions)})" if conditions else "")
+
+        if not conditions:
+            return f"default.{name}"
+        return f"default.{name} ({', and '.join(conditions)})"
 
     def _containers(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
         """The ``resources`` of each container, with the name of its pod."""

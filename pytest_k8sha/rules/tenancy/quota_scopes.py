@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import product
+from itertools import chain, product
 from typing import Any
 
 
@@ -22,13 +22,15 @@ class PodTraits:
     cross_namespace_affinity: bool = False
 
     def __str__(self) -> str:
-        traits = [
-            "with activeDeadlineSeconds" if self.terminating else "without activeDeadlineSeconds",
-            "of class BestEffort" if self.best_effort else "",
-            f"of priority class {self.priority_class}" if self.priority_class else "",
-            "with affinity to other namespaces" if self.cross_namespace_affinity else "",
-        ]
-        return f"pods {' '.join(filter(None, traits))}"
+        with_deadline = "with" if self.terminating else "without"
+        traits = [f"{with_deadline} activeDeadlineSeconds"]
+        if self.best_effort:
+            traits.append("of class BestEffort")
+        if self.priority_class:
+            traits.append(f"of priority class {self.priority_class}")
+        if self.cross_namespace_affinity:
+            traits.append("with affinity to other namespaces")
+        return f"pods {' '.join(traits)}"
 
 
 ORDINARY = PodTraits()
@@ -67,28 +69,33 @@ class Scope:
 
 def scopes_of(spec: Mapping[str, Any]) -> tuple[Scope, ...]:
     """Returns the scopes of a ResourceQuota. A pod must match all of them."""
-    expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
-    return (
-        *(Scope(name) for name in spec.get("scopes") or []),
-        *(
-            Scope(e["scopeName"], e["operator"], frozenset(e.get("values") or ()))
-            for e in expressions
-        ),
-    )
+    scopes = [Scope(name) for name in spec.get("scopes") or []]
+    selector = spec.get("scopeSelector") or {}
+    for expression in selector.get("matchExpressions") or []:
+        values = frozenset(expression.get("values") or ())
+        scopes.append(Scope(expression["scopeName"], expression["operator"], values))
+    return tuple(scopes)
 
 
 def uncounted(quotas: Iterable[Sequence[Scope]], *, best_effort: bool = True) -> list[PodTraits]:
     """Returns the pods that no quota counts, the most ordinary first. ``best_effort`` is false for a resource that
     BestEffort pods do not request."""
-    listed = [*quotas]
-    classes = {value for scopes in listed for scope in scopes for value in scope.values}
+    quotas = list(quotas)
+    named_classes: set[str] = set()
+    for scope in chain.from_iterable(quotas):
+        named_classes |= scope.values
+
     either = (False, True)
-    traits = product(
-        either, either if best_effort else (False,), ("", *sorted(classes), OTHER_CLASS), either
-    )
-    pods = [PodTraits(*values) for values in traits]
-    return [
-        pod
-        for pod in pods
-        if not any(all(scope.matches(pod) for scope in scopes) for scopes in listed)
-    ]
+    best_efforts = either if best_effort else (False,)
+    classes = ("", *sorted(named_classes), OTHER_CLASS)
+
+    missed = []
+    for traits in product(either, best_efforts, classes, either):
+        pod = PodTraits(*traits)
+        if not any(_counts(scopes, pod) for scopes in quotas):
+            missed.append(pod)
+    return missed
+
+
+def _counts(scopes: Sequence[Scope], pod: PodTraits) -> bool:
+    return all(scope.matches(pod) for scope in scopes)

@@ -25,21 +25,25 @@ def group_by_bindings(
 ) -> list[tuple[Persona, list[str]]]:
     """Groups the namespaces of each persona. A review of the first namespace holds for its whole group."""
     listed = list(questions)
-    in_many_namespaces = next((persona for persona, spaces in listed if len(spaces) > 1), None)
-    bound = _namespaces_by_subject(in_many_namespaces.cluster) if in_many_namespaces else None
-    if bound is None:
-        return [(persona, [space]) for persona, spaces in listed for space in spaces]
+    # The bindings are read only if there is something to group.
+    with_several = [persona for persona, spaces in listed if len(spaces) > 1]
+    bound = _namespaces_by_subject(with_several[0].cluster) if with_several else None
 
-    groups_of_personas = []
+    groups = []
     for persona, spaces in listed:
-        bound_spaces = set[str]().union(
-            *(bound.get(name, ()) for name in (persona.user, *persona.groups))
-        )
-        groups_of_personas += [(persona, [space]) for space in spaces if space in bound_spaces]
+        if bound is None:
+            groups += [(persona, [space]) for space in spaces]
+            continue
+
+        bound_spaces: set[str] = set()
+        for name in (persona.user, *persona.groups):
+            bound_spaces.update(bound.get(name, ()))
+
+        groups += [(persona, [space]) for space in spaces if space in bound_spaces]
         unbound = [space for space in spaces if space not in bound_spaces]
         if unbound:
-            groups_of_personas.append((persona, unbound))
-    return groups_of_personas
+            groups.append((persona, unbound))
+    return groups
 
 
 def format_namespaces(spaces: Sequence[str]) -> str:

@@ -96,21 +96,14 @@ class Grant:
 def cause_code(grants: Sequence[Grant]) -> str:
     """The code for all grants of one binding to one subject, so that any further permission is reported."""
     rules = []
-    for rule in (grant.rule for grant in grants):
-        triples = product(
-            rule.get("apiGroups") or [],
-            rule.get("resources") or [],
-            rule.get("resourceNames") or [""],
-        )
-        parts = ((group, resource.partition("/"), name) for group, resource, name in triples)
-        resources = [
-            Pair("", group, resource, sub, name).what for group, (resource, _, sub), name in parts
-        ]
-        rules.append(
-            f"{','.join(sorted(rule['verbs']))} {','.join(sorted(resources or rule['nonResourceURLs']))}"
-        )
+    for grant in grants:
+        resources = [pair.what for pair in _pairs(grant.rule, [""])]
+        verbs = ",".join(sorted(grant.rule["verbs"]))
+        targets = ",".join(sorted(resources or grant.rule["nonResourceURLs"]))
+        rules.append(f"{verbs} {targets}")
 
-    return f"public-binding:{grants[0].subject.partition(' ')[2]}:{';'.join(dict.fromkeys(rules))}"
+    subject = grants[0].subject.partition(" ")[2]
+    return f"public-binding:{subject}:{';'.join(dict.fromkeys(rules))}"
 
 
 class Roles:
@@ -132,16 +125,17 @@ class Roles:
     def grants(self, binding: Object, subject: str) -> list[Grant]:
         """The rules of the binding's role that exceed the defaults; those that include Secrets come first."""
         role = self.of(binding)
+        if not role:
+            return []
+
         kind = binding["roleRef"]["kind"]
-        grants = [
-            Grant(binding, subject, rule, f"{kind} {name_of(source)}")
-            for source in (self._sources(role, {name_of(role)}) if role else ())
-            for rule in source.get("rules") or []
-            if not is_default_rule(rule, subject, namespace_of(binding))
-        ]
-        return sorted(
-            grants, key=lambda grant: not {"secrets", "*"} & {*(grant.rule.get("resources") or ())}
-        )
+        grants = []
+        for source in self._sources(role, {name_of(role)}):
+            for rule in source.get("rules") or []:
+                if not is_default_rule(rule, subject, namespace_of(binding)):
+                    grants.append(Grant(binding, subject, rule, f"{kind} {name_of(source)}"))
+
+        return sorted(grants, key=lambda grant: not _includes_secrets(grant.rule))
 
     def _sources(self, role: Object, visited: set[str]) -> Iterator[Object]:
         """The ClusterRoles that are aggregated into a role, then the role itself."""
@@ -154,28 +148,33 @@ class Roles:
         yield role
 
 
+def _includes_secrets(rule: Object) -> bool:
+    resources = rule.get("resources") or ()
+    return "secrets" in resources or "*" in resources
+
+
 def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
     """Whether a rule grants only what Kubernetes and its distributions grant to everybody. ``namespace`` is that of the
     RoleBinding, and empty for a ClusterRoleBinding."""
     verbs = rule.get("verbs") or []
-    # They have no effect in a RoleBinding.
-    urls = [] if namespace else rule.get("nonResourceURLs") or []
     public = PUBLIC_PATHS.union(*(distro.paths for distro in DEFAULT_PERMISSIONS))
-    if any(
-        {*verbs} - {"get", "head"} or url.removeprefix("/").partition("/")[0] not in public
-        for url in urls
-    ):
-        return False
+    if not namespace:  # non-resource URLs have no effect in a RoleBinding
+        for url in rule.get("nonResourceURLs") or []:
+            first_segment = url.removeprefix("/").partition("/")[0]
+            if first_segment not in public or set(verbs) - {"get", "head"}:
+                return False
 
-    parts = [resource.partition("/") for resource in rule.get("resources") or []]
-    permissions = product(
-        verbs, rule.get("apiGroups") or [], parts, rule.get("resourceNames") or [""]
-    )
-    pairs = (
-        Pair(verb, group, resource, sub, name)
-        for verb, group, (resource, _, sub), name in permissions
-    )
-    return all(_is_default(pair, subject, namespace) for pair in pairs)
+    return all(_is_default(pair, subject, namespace) for pair in _pairs(rule, verbs))
+
+
+def _pairs(rule: Object, verbs: Sequence[str]) -> Iterator[Pair]:
+    """Yields each of the verbs on each resource and name of a rule."""
+    groups = rule.get("apiGroups") or []
+    resources = rule.get("resources") or []
+    names = rule.get("resourceNames") or [""]
+    for verb, group, path, name in product(verbs, groups, resources, names):
+        resource, _, subresource = path.partition("/")
+        yield Pair(verb, group, resource, subresource, name)
 
 
 def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
@@ -221,21 +220,18 @@ def binding_name(binding: Object) -> str:
 
 def subjects_of(binding: Object) -> list[str]:
     """The subjects as the authorizer sees them: ``User NAME`` or ``Group NAME``."""
-    names = (
-        f"{'Group' if subject['kind'] == 'Group' else 'User'} {subject_name(subject, namespace_of(binding))}"
-        for subject in binding.get("subjects") or []
-    )
+    names = []
+    for subject in binding.get("subjects") or []:
+        kind = "Group" if subject["kind"] == "Group" else "User"  # a service account is a user
+        names.append(f"{kind} {subject_name(subject, namespace_of(binding))}")
     return list(dict.fromkeys(names))
 
 
 def account_namespace(subject: str) -> str:
     """The namespace if the subject is its default service account or the group of all its accounts; otherwise empty."""
     match subject.split(":"):
-        case ["Group system", "serviceaccounts", namespace] | [
-            "User system",
-            "serviceaccount",
-            namespace,
-            "default",
-        ]:
+        case ["Group system", "serviceaccounts", namespace]:
+            return namespace
+        case ["User system", "serviceaccount", namespace, "default"]:
             return namespace
     return ""

@@ -97,12 +97,12 @@ class RbacRules:
         """Returns the rules of each binding that applies to the user, by the reason that the RBAC authorizer gives for
         it. ClusterRoleBindings come first, and RoleBindings of Kubernetes' user-facing roles last."""
         subjects = [(False, user), *((True, group) for group in groups)]
-        grants = [
-            g
-            for scope in {"", namespace}
-            for s in subjects
-            for g in self._grants.get((scope, *s), ())
-        ]
+        grants: list[_Grant] = []
+        for scope in {"", namespace}:
+            for subject in subjects:
+                grants += self._grants.get((scope, *subject), ())
+
+        # A binding can match the user and its groups, but gives one reason.
         first: dict[int, _Grant] = {}
         for grant in sorted(grants, key=_Grant.order):
             first.setdefault(id(grant.binding), grant)

@@ -71,27 +71,25 @@ def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
 
 
 def quota_of(item: Mapping[str, Any]) -> Quota:
+    """Converts a ResourceQuota object."""
     spec = item.get("spec") or {}
     status = item.get("status") or {}
-    expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
-    class_expressions = [
-        e
-        for e in expressions
-        if e.get("scopeName") == "PriorityClass" and e.get("operator") == "In"
-    ]
     hard: dict[str, Fraction] = {}
     # A quota may have both names of a resource.
     for name, amount in (spec.get("hard") or {}).items():
         _narrow(hard, {ALIASES.get(name, name): amount}, min)
 
-    used = {
-        ALIASES.get(name, name): parse(amount)
-        for name, amount in (status.get("used") or {}).items()
-    }
-    classes = frozenset(value for e in class_expressions for value in e.get("values") or ())
-    return Quota(
-        name_of(item), hard, used, bool(spec.get("scopes") or expressions), classes, scopes_of(spec)
-    )
+    used = {}
+    for name, amount in (status.get("used") or {}).items():
+        used[ALIASES.get(name, name)] = parse(amount)
+
+    scopes = scopes_of(spec)
+    classes: set[str] = set()
+    for scope in scopes:
+        if scope.name == "PriorityClass" and scope.operator == "In":
+            classes |= scope.values
+
+    return Quota(name_of(item), hard, used, bool(scopes), frozenset(classes), scopes)
 
 
 def bounded(

@@ -58,18 +58,23 @@ def assign(
         dict(tenants), list(keys or default_keys(metas)), dict.fromkeys(tenants, 0), platform
     )
     for name, space in spaces.items():
-        labels = labels_of(space)
-        key = next((key for key in teams.keys if labels.get(key)), "")
         if name in tenants:
             continue
+
+        labels = labels_of(space)
+        key = next((key for key in teams.keys if labels.get(key)), "")
+        # A key that the user chose takes precedence over a namespace manager, and a default key does not.
+        has_chosen_key = bool(keys and key)
         if is_platform(name):
             teams.namespaces[name] = PLATFORM
-        elif name in managed and not (keys and key) and name not in shared:
-            teams.namespaces[name], teams.usable_keys[name] = managed[name].name, 0
+        elif name in managed and not has_chosen_key and name not in shared:
+            teams.namespaces[name] = managed[name].name
+            teams.usable_keys[name] = 0
         elif key:
-            teams.namespaces[name], teams.usable_keys[name] = labels[key], teams.keys.index(key) + 1
+            teams.namespaces[name] = labels[key]
+            teams.usable_keys[name] = teams.keys.index(key) + 1
+        elif name in shared or LABEL_RUN in labels:
+            teams.namespaces[name] = PLATFORM
         else:
-            teams.namespaces[name] = (
-                PLATFORM if name in shared or LABEL_RUN in labels else UNASSIGNED
-            )
+            teams.namespaces[name] = UNASSIGNED
     return teams

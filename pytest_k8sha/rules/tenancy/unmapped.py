@@ -44,10 +44,14 @@ def proposed(
 
 
 def _mapping_files(orders: Sequence[TenantOrder]) -> list[Path]:
-    entire = (order for order in orders if order.model == ExistingModel.name and not order.name)
-    return [
-        path for order in entire if (path := ExistingOptions.model_validate(order.keys).mapping)
-    ]
+    """Returns the mapping files of which all tenants are used: their order names no single tenant."""
+    paths = []
+    for order in orders:
+        if order.model == ExistingModel.name and not order.name:
+            path = ExistingOptions.model_validate(order.keys).mapping
+            if path:
+                paths.append(path)
+    return paths
 
 
 def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:

@@ -9,7 +9,7 @@ Terminated pods request nothing.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any
@@ -87,22 +87,20 @@ class Use:
 
 def uses(cluster: Cluster, tenants: Iterable[Tenant]) -> list[Use]:
     """Returns the usage of every quota in every namespace. Raises `ApiError` and `TransportError`."""
-    return [
-        Use(
-            tenant.name,
-            namespace,
-            quota.name,
-            name,
-            quota.used.get(name, Fraction(0)),
-            hard,
-            name in quota.used,
-        )
-        for tenant in tenants
-        for namespace in tenant.namespaces
-        for quota in quotas(cluster, namespace)
-        for name, hard in sorted(quota.hard.items())
-        if hard
-    ]
+    found: list[Use] = []
+    for tenant in tenants:
+        for namespace in tenant.namespaces:
+            found += _uses_in(cluster, tenant, namespace)
+    return found
+
+
+def _uses_in(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[Use]:
+    for quota in quotas(cluster, namespace):
+        for resource, hard in sorted(quota.hard.items()):
+            if hard:
+                used = quota.used.get(resource, Fraction(0))
+                counted = resource in quota.used
+                yield Use(tenant.name, namespace, quota.name, resource, used, hard, counted)
 
 
 def counts_unknown_kind(cluster: Cluster, resource: str) -> bool:

@@ -51,17 +51,17 @@ def attach(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Adds the fix to each failed finding whose request a binding allowed."""
     fixes = None
     for index, finding in enumerate(judge.findings):
-        if (
-            finding.verdict is Verdict.FAILED
-            and not finding.fix
-            and (grant := grants.grant_of(finding))
-        ):
-            binding, subject = grant
-            fixes = fixes or BindingFixes(tenants[0].cluster, tenants)
-            fix = fixes.for_subject(
-                binding.namespace, binding.name, grants.authorizer_name(subject)
-            )
-            judge.findings[index] = replace(finding, fix=fix)
+        if finding.verdict is not Verdict.FAILED or finding.fix:
+            continue
+
+        grant = grants.grant_of(finding)
+        if not grant:
+            continue
+
+        binding, subject = grant
+        fixes = fixes or BindingFixes(tenants[0].cluster, tenants)
+        fix = fixes.for_subject(binding.namespace, binding.name, grants.authorizer_name(subject))
+        judge.findings[index] = replace(finding, fix=fix)
 
 
 def owners(tenants: Sequence[Tenant], subject: str) -> list[Tenant]:
@@ -80,11 +80,10 @@ def owners(tenants: Sequence[Tenant], subject: str) -> list[Tenant]:
 def _roles(tenant: Tenant, subject: str) -> list[str]:
     """The roles of the personas that are this user, or are in this group."""
     kind, _, name = subject.partition(" ")
-    return [
-        role
-        for role, p in tenant.personas.items()
-        if name in (p.groups if kind == "Group" else (p.user,))
-    ]
+    personas = tenant.personas.items()
+    if kind == "Group":
+        return [role for role, persona in personas if name in persona.groups]
+    return [role for role, persona in personas if name == persona.user]
 
 
 def _account(subject: str) -> tuple[str, str]:
@@ -118,7 +117,7 @@ class BindingFixes:
                 binding = next(
                     (b for b in self._list("RoleBinding", namespace) if name_of(b) == name), None
                 )
-                self._fixes[namespace, name] = self._by_subject(binding) if binding else {}
+                self._fixes[namespace, name] = self._fixes_by_subject(binding) if binding else {}
             except K8shaError:
                 self._fixes[namespace, name] = {}
 
@@ -140,22 +139,23 @@ class BindingFixes:
         )
         return {f"User {user}", *(f"Group {group}" for group in groups)}
 
-    def _by_subject(self, binding: Object) -> dict[str, Fix]:
+    def _fixes_by_subject(self, binding: Object) -> dict[str, Fix]:
+        """Returns the one fix of a binding, for each subject from which it takes permissions."""
         namespace = namespace_of(binding)
         reference = binding["roleRef"]
         roles = self._list("Role", namespace if reference["kind"] == "Role" else "")
         role = next((role for role in roles if name_of(role) == reference["name"]), None)
-        if (
-            role is None
-            or grants.is_default(binding)
-            or reference["name"] in grants.DEFAULT_BINDINGS
-        ):
+        if role is None:
+            return {}
+        if grants.is_default(binding) or reference["name"] in grants.DEFAULT_BINDINGS:
             return {}
 
-        everything = not namespace and any(map(_grants_everything, role.get("rules") or ()))
-        subjects = [s for s in subjects_of(binding) if self._may_lose(s, cluster_admin=everything)]
-        removed = [subject for subject in subjects if self._must_leave(subject, namespace, role)]
-        kept = [subject for subject in subjects_of(binding) if subject not in removed]
+        subjects = subjects_of(binding)
+        is_admin = not namespace and any(map(_grants_everything, role.get("rules") or ()))
+        may_lose = [each for each in subjects if self._may_lose(each, cluster_admin=is_admin)]
+        removed = [subject for subject in may_lose if self._must_leave(subject, namespace, role)]
+        kept = [subject for subject in subjects if subject not in removed]
+
         needed = []
         sentences = []
         if removed:
@@ -166,14 +166,21 @@ class BindingFixes:
             action = f"Remove {names} from {name}" if kept else f"Delete {name}"
             sentences.append(f"{action}; {names} will lose {role['kind']} {name_of(role)} {scope}")
 
-        if kept and {*kept} <= {*subjects} and (narrowing := self._narrowing(binding, role, kept)):
-            needed.append(narrowing[0])
-            sentences.append(
-                f"Narrow Role {namespace}/{name_of(role)}; {listed(kept)} will {narrowing[1]}"
-            )
-            removed += kept
+        # A narrower role affects everybody who keeps the binding.
+        narrowing = None
+        if kept and set(kept) <= set(may_lose):
+            narrowing = self._narrowing(binding, role, kept)
 
-        return dict.fromkeys(removed, Fix(". ".join(sentences) + ".", tuple(needed)))
+        affected = list(removed)
+        if narrowing:
+            change, effect = narrowing
+            needed.append(change)
+            sentences.append(
+                f"Narrow Role {namespace}/{name_of(role)}; {listed(kept)} will {effect}"
+            )
+            affected += kept
+
+        return dict.fromkeys(affected, Fix(". ".join(sentences) + ".", tuple(needed)))
 
     def _may_lose(self, subject: str, *, cluster_admin: bool) -> bool:
         """False for the user who runs the check, for what may be the platform, and for an account that pods use."""
@@ -204,17 +211,15 @@ class BindingFixes:
         automount = {
             name_of(obj): obj.get("automountServiceAccountToken", True) for obj in accounts
         }
-        for spec in (template["spec"] for template in templates.values()):
+        for template in templates.values():
+            spec = template["spec"]
             runs_as = spec.get("serviceAccountName") or "default"
-            sources = [
-                s
-                for v in spec.get("volumes") or ()
-                for s in (v.get("projected") or {}).get("sources") or ()
-            ]
-            mounted = spec.get("automountServiceAccountToken", automount.get(runs_as, True))
-            if account in {"", runs_as} and (
-                mounted or any("serviceAccountToken" in source for source in sources)
-            ):
+            if account not in {"", runs_as}:
+                continue
+
+            # The pod's setting takes precedence over that of its account.
+            is_automounted = spec.get("automountServiceAccountToken", automount.get(runs_as, True))
+            if is_automounted or _projects_token(spec):
                 return True
         return False
 
@@ -239,41 +244,24 @@ class BindingFixes:
     def _narrowing(
         self, binding: Object, role: Object, subjects: Sequence[str]
     ) -> tuple[Change, str] | None:
-        """Removes the forbidden permissions from a Role that only these subjects have."""
+        """Removes the forbidden permissions from a Role that only these subjects have. Also returns the effect."""
         if role["kind"] != "Role" or grants.is_default(role):
             return None
 
         bindings = self._list("RoleBinding", namespace_of(binding))
         forbidden = self._forbidden(subjects[0])
         rules = self._without(role, forbidden)
-        shared = sum(other["roleRef"] == binding["roleRef"] for other in bindings) > 1
-        if (
-            shared
-            or not rules
-            or rules == role["rules"]
-            or any(self._forbidden(s) != forbidden for s in subjects)
-        ):
+        is_shared = sum(other["roleRef"] == binding["roleRef"] for other in bindings) > 1
+        if is_shared or not rules or rules == role["rules"]:
+            return None
+        if any(self._forbidden(subject) != forbidden for subject in subjects):
             return None
 
         steps = [
             {"op": "test", "path": "/rules", "value": role["rules"]},
             {"op": "replace", "path": "/rules", "value": rules},
         ]
-        lost = {
-            resource: verbs
-            for rule in role["rules"]
-            for resource, verbs in _granted(rule, forbidden).items()
-        }
-        effect = "lose " + " and ".join(
-            f"{', '.join(verbs)} on {resource}" for resource, verbs in lost.items()
-        )
-        if any(
-            "*" in (rule.get("resources") or ()) and _granted(rule, forbidden)
-            for rule in role["rules"]
-        ):
-            effect += ", and all core subresources except pods/log"
-
-        return changes.patch(role, steps, "json"), effect
+        return changes.patch(role, steps, "json"), _describe_loss(role, forbidden)
 
     def _without(
         self, role: Object, forbidden: Mapping[str, frozenset[str]]
@@ -292,46 +280,70 @@ class BindingFixes:
             if "*" in resources:
                 if not READING.issuperset(rule["verbs"]):
                     return None
+                resources = self._readable_core_resources()
 
-                core = [
-                    k.plural
-                    for k in self._cluster.kinds
-                    if k.namespaced and not k.group and "get" in k.verbs
-                ]
-                resources = sorted([*core, "pods/log"])
-
-            verbs = VERBS if "*" in rule["verbs"] else rule["verbs"]
-            parts = [
-                {**rule, "apiGroups": [group for group in rule["apiGroups"] if group]},
-                {
-                    **rule,
-                    "apiGroups": [""],
-                    "resources": [name for name in resources if name not in granted],
-                },
-                *(
-                    {
-                        **rule,
-                        "apiGroups": [""],
-                        "resources": [name],
-                        "verbs": [v for v in verbs if v not in lost],
-                    }
-                    for name, lost in granted.items()
-                ),
-            ]
-            rules += [
-                part for part in parts if part["apiGroups"] and part["resources"] and part["verbs"]
-            ]
+            rules += _split(rule, resources, granted)
         return rules
+
+    def _readable_core_resources(self) -> list[str]:
+        """Returns what replaces ``*`` in a rule for reading. RBAC has no way to exclude a resource."""
+        resources = ["pods/log"]
+        for kind in self._cluster.kinds:
+            if kind.namespaced and not kind.group and "get" in kind.verbs:
+                resources.append(kind.plural)
+        return sorted(resources)
+
+
+def _split(rule: Object, resources: Sequence[str], lost: Mapping[str, list[str]]) -> list[Object]:
+    """Splits a rule into rules that grant the same, except for the ``lost`` verbs on core resources."""
+    other_groups = [group for group in rule["apiGroups"] if group]
+    other_resources = [name for name in resources if name not in lost]
+    parts = [
+        {**rule, "apiGroups": other_groups},
+        {**rule, "apiGroups": [""], "resources": other_resources},
+    ]
+
+    verbs = VERBS if "*" in rule["verbs"] else rule["verbs"]
+    for name, lost_verbs in lost.items():
+        remaining = [verb for verb in verbs if verb not in lost_verbs]
+        parts.append({**rule, "apiGroups": [""], "resources": [name], "verbs": remaining})
+
+    return [part for part in parts if part["apiGroups"] and part["resources"] and part["verbs"]]
+
+
+def _describe_loss(role: Object, forbidden: Mapping[str, frozenset[str]]) -> str:
+    lost: dict[str, list[str]] = {}
+    replaces_wildcard = False
+    for rule in role["rules"]:
+        granted = _granted(rule, forbidden)
+        lost.update(granted)
+        if granted and "*" in rule["resources"]:
+            replaces_wildcard = True
+
+    losses = " and ".join(f"{', '.join(verbs)} on {resource}" for resource, verbs in lost.items())
+    if replaces_wildcard:
+        return f"lose {losses}, and all core subresources except pods/log"
+    return f"lose {losses}"
 
 
 def _granted(rule: Object, forbidden: Mapping[str, frozenset[str]]) -> dict[str, list[str]]:
     """The forbidden verbs that a rule grants, by resource."""
-    matches = Rule.of(rule).matches
-    granted = {
-        name: [verb for verb in sorted(verbs) if matches(Pair(verb, "", *name.split("/")))]
-        for name, verbs in forbidden.items()
-    }
-    return {name: verbs for name, verbs in granted.items() if verbs}
+    parsed = Rule.of(rule)
+    granted: dict[str, list[str]] = {}
+    for name, verbs in forbidden.items():
+        resource, _, subresource = name.partition("/")
+        for verb in sorted(verbs):
+            if parsed.matches(Pair(verb, "", resource, subresource)):
+                granted.setdefault(name, []).append(verb)
+    return granted
+
+
+def _projects_token(pod_spec: Object) -> bool:
+    for volume in pod_spec.get("volumes") or ():
+        sources = (volume.get("projected") or {}).get("sources") or ()
+        if any("serviceAccountToken" in source for source in sources):
+            return True
+    return False
 
 
 def _grants_everything(rule: Object) -> bool:

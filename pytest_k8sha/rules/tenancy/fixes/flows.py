@@ -22,46 +22,49 @@ QUEUING = {"queues": 64, "handSize": 8}
 
 
 def separate(cluster: Cluster, tenants: Sequence[Tenant], flow: Flow) -> Fix | None:
-    """Returns None for the API server's own configuration, and for a FlowSchema that also matches the platform."""
+    """Returns the fix that gives a flow its own queues. None for the API server's own configuration, and for a
+    FlowSchema that also matches the platform."""
     try:
-        schemas, levels = (
-            {name_of(obj): obj for obj in cluster.snapshot.of_kind(API, kind)}
-            for kind in ("FlowSchema", "PriorityLevelConfiguration")
-        )
+        schemas = _by_name(cluster, "FlowSchema")
+        levels = _by_name(cluster, "PriorityLevelConfiguration")
     except K8shaError:
         return None
 
     schema = schemas.get(flow.schema)
     level = levels.get(DEFAULT_LEVEL if flow.level.exempt else flow.level.name)
-    if not schema or not level or _is_built_in(schema) or level["spec"]["type"] == "Exempt":
+    if not schema or not level:
+        return None
+    if _is_built_in(schema) or level["spec"]["type"] == "Exempt":
         return None
 
-    subjects = [
-        subject for rule in schema["spec"].get("rules") or () for subject in rule["subjects"]
-    ]
-    if not all(owners(tenants, _subject(subject)) for subject in subjects):
-        return None
+    for rule in schema["spec"].get("rules") or ():
+        if not all(owners(tenants, _subject(subject)) for subject in rule["subjects"]):
+            return None
 
-    spec = {
-        "priorityLevelConfiguration": {"name": name_of(level)},
-        "distinguisherMethod": {"type": flow.by or "ByUser"},
-    }
-    needed = (
-        [changes.patch(schema, {"spec": spec}, "merge")] if flow.level.exempt or not flow.by else []
-    )
-    if (level["spec"]["limited"]["limitResponse"].get("queuing") or {}).get("queues", 0) < 2:
+    needed = []
+    if flow.level.exempt or not flow.by:
+        spec = {
+            "priorityLevelConfiguration": {"name": name_of(level)},
+            "distinguisherMethod": {"type": flow.by or "ByUser"},
+        }
+        needed.append(changes.patch(schema, {"spec": spec}, "merge"))
+
+    queuing = level["spec"]["limited"]["limitResponse"].get("queuing") or {}
+    if queuing.get("queues", 0) < 2:
         if _is_built_in(level):
             return None
-        response = {"type": "Queue", "queuing": QUEUING}
-        needed.append(
-            changes.patch(level, {"spec": {"limited": {"limitResponse": response}}}, "merge")
-        )
+        limited = {"limitResponse": {"type": "Queue", "queuing": QUEUING}}
+        needed.append(changes.patch(level, {"spec": {"limited": limited}}, "merge"))
 
     summary = (
         f"Give the requests of FlowSchema {flow.schema} separate queues in priority level {name_of(level)}; a client "
         "that floods the API server is throttled."
     )
     return Fix(summary, tuple(needed))
+
+
+def _by_name(cluster: Cluster, kind: str) -> dict[str, Mapping[str, Any]]:
+    return {name_of(obj): obj for obj in cluster.snapshot.of_kind(API, kind)}
 
 
 def _is_built_in(obj: Mapping[str, Any]) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.graph import parts_of
@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 from pytest_k8sha.rules.tenancy.network import evaluate, policy
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 
 if TYPE_CHECKING:
@@ -33,80 +34,90 @@ def _pods(cluster: Cluster, namespace: str, selector: Mapping[str, str] | None) 
 def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | None:
     """Returns the pods that an edge leads to with the ingress rule for it, unless a policy blocks the edge today. None
     if the caller's labels or the port are unknown, so that a rule would admit too much."""
-    (kind, home, name), (_, namespace, target) = parts_of(edge.caller), parts_of(edge.target)
-    current = cluster.snapshot.current
-    today = Rules.of(cluster, namespace).policies
-    spec: Object = next(
-        (s["spec"] for s in current("v1", "Service", namespace) if name_of(s) == target), {}
-    )
-    labels = labels_of((pod_specs.read(cluster, home) or {}).get(f"{kind} {name}", {}))
+    kind, home, name = parts_of(edge.caller)
+    _, namespace, target = parts_of(edge.target)
+    # The caller is a template, which has no address to compare with an ipBlock.
+    today = evaluate.Evaluator(Rules.of(cluster, namespace).policies, ip_blocks=False)
+    service = _spec_of(cluster.snapshot.current("v1", "Service", namespace), target)
+
+    templates = pod_specs.read(cluster, home) or {}
+    labels = labels_of(templates.get(f"{kind} {name}", {}))
     caller = Pod(name, Namespace.of(cluster.snapshot.namespace(home)), "", labels)
-    ports = []
-    pods = list(_pods(cluster, namespace, spec.get("selector")))
-    called = [
-        p for p in spec.get("ports") or () if edge.port in {0, p["port"], p.get("targetPort")}
-    ]
-    if pods and not (labels and (called or edge.port)):
+    pods = list(_pods(cluster, namespace, service.get("selector")))
+    called = _called_ports(service, edge.port)
+    knows_port = bool(called or edge.port)
+    if pods and not (labels and knows_port):
         return None
 
-    for port in called or [{"port": edge.port}]:
-        protocol = port.get("protocol", "TCP")
-        to = port.get("targetPort", port["port"])
-        ends = [
-            (pod, number)
-            for pod in pods
-            for number in (pod.number(to, protocol) if isinstance(to, str) else [to])
-        ]
-        if any(
-            evaluate.judge(today, "Ingress", caller, pod, protocol, number).allowed
-            for pod, number in ends
-        ):
-            ports.append({"protocol": protocol, "port": to})
+    ports = []
+    for entry in called or [{"port": edge.port}]:
+        protocol = entry.get("protocol", "TCP")
+        port: Any = entry.get("targetPort", entry["port"])
+        if any(_admits(today, caller, pod, protocol, port) for pod in pods):
+            ports.append({"protocol": protocol, "port": port})
 
-    workloads = current("apps/v1", kind, home) if kind in pod_specs.CONTROLLERS["apps/v1"] else []
-    selector = next(
-        (obj["spec"]["selector"] for obj in workloads if name_of(obj) == name),
-        {"matchLabels": labels},
-    )
-    peer = {
-        "namespaceSelector": {"matchLabels": {policy.NAME_LABEL: home}},
-        "podSelector": selector,
-    }
+    selector = {"matchLabels": labels}
+    if kind in pod_specs.CONTROLLERS["apps/v1"]:
+        workload = _spec_of(cluster.snapshot.current("apps/v1", kind, home), name)
+        selector = workload.get("selector", selector)
+
     if not ports:
         return []
 
-    return [({"matchLabels": spec["selector"]}, {"from": [peer], "ports": ports})]
+    in_home = {"matchLabels": {policy.NAME_LABEL: home}}
+    peer = {"namespaceSelector": in_home, "podSelector": selector}
+    return [({"matchLabels": service["selector"]}, {"from": [peer], "ports": ports})]
+
+
+def _spec_of(objects: Iterable[Object], name: str) -> Object:
+    """Returns the spec of the object with this name; an empty one if there is none."""
+    return next((obj["spec"] for obj in objects if name_of(obj) == name), {})
+
+
+def _called_ports(service: Object, port: int) -> list[Object]:
+    """Returns the entries of a Service for the port of an edge; all of them if that is unknown (0)."""
+    entries = service.get("ports") or ()
+    return [entry for entry in entries if port in {0, entry["port"], entry.get("targetPort")}]
+
+
+def _admits(
+    policies: evaluate.Evaluator, caller: Pod, pod: Pod, protocol: str, port: int | str
+) -> bool:
+    numbers = pod.number(port, protocol) if isinstance(port, str) else {port}
+    connections = (Connection(caller, pod, protocol, number) for number in numbers)
+    return any(policies.side("Ingress", connection).allowed for connection in connections)
 
 
 def is_served_by_pods(cluster: Cluster, route: Object, excluded: Collection[str]) -> bool:
     """Whether an Ingress gets its requests from pods that a namespaceSelector can match, outside of the ``excluded``
     namespaces. The Service of its controller has its address, or the labels of its class."""
-
-    def marks(obj: Mapping[str, Any]) -> set[object]:
-        names = tuple(
-            labels_of(obj).get(f"app.kubernetes.io/{key}") for key in ("name", "instance")
-        )
-        addresses = {
-            a.get("ip") or a.get("hostname")
-            for a in value_at(obj, "status.loadBalancer.ingress") or ()
-        }
-        return {*addresses, names if all(names) else None} - {None}
-
     if route["kind"] != "Ingress":
         return False
 
     classes = cluster.snapshot.current("networking.k8s.io/v1", "IngressClass")
-    ingress_class = next(
-        (obj for obj in classes if name_of(obj) == route["spec"].get("ingressClassName")), {}
-    )
-    identity = marks({"status": route.get("status")}) or marks(ingress_class)
-    services = (s for s in cluster.snapshot.current("v1", "Service") if identity & marks(s))
-    entries = (s for s in services if s["spec"].get("type") in {"LoadBalancer", "NodePort"})
-    pods = [
-        pod
-        for s in entries
-        for pod in _pods(cluster, s["metadata"]["namespace"], s["spec"].get("selector"))
-    ]
-    return bool(pods) and not any(
-        pod.host_network or pod.namespace.name in excluded for pod in pods
-    )
+    classes_by_name = {name_of(obj): obj for obj in classes}
+    ingress_class = classes_by_name.get(route["spec"].get("ingressClassName"), {})
+    controller = _identifiers({"status": route.get("status")}) or _identifiers(ingress_class)
+
+    pods: list[Pod] = []
+    for service in cluster.snapshot.current("v1", "Service"):
+        spec = service["spec"]
+        if controller & _identifiers(service) and spec.get("type") in {"LoadBalancer", "NodePort"}:
+            pods += _pods(cluster, service["metadata"]["namespace"], spec.get("selector"))
+
+    if not pods:
+        return False
+    return not any(pod.host_network or pod.namespace.name in excluded for pod in pods)
+
+
+def _identifiers(obj: Mapping[str, Any]) -> set[object]:
+    """Returns what ties an object to an ingress controller: its external addresses, and its name and instance."""
+    identifiers: set[object] = set()
+    for address in value_at(obj, "status.loadBalancer.ingress") or ():
+        identifiers.add(address.get("ip") or address.get("hostname"))
+
+    name = labels_of(obj).get("app.kubernetes.io/name")
+    instance = labels_of(obj).get("app.kubernetes.io/instance")
+    if name and instance:
+        identifiers.add((name, instance))
+    return identifiers - {None}

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, parts_of
@@ -20,6 +20,8 @@ from pytest_k8sha.rules.tenancy.network.rules import Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.dependencies.edges import Edge
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 NAME = "deny-other-tenants"
@@ -31,6 +33,26 @@ class Isolation:
 
     fix: Fix
     policies: Mapping[str, Sequence[policy.Policy]]
+
+
+class _Closing(NamedTuple):
+    """The changes that close one namespace, and the NetworkPolicies that it then has."""
+
+    changes: list[Change]
+    policies: list[policy.Policy]
+
+
+class _Call(NamedTuple):
+    """A call from another tenant that stays allowed: the ingress ``rule`` for it, and the ``pods`` that get it."""
+
+    edge: Edge
+    pods: dict[str, Any]
+    rule: dict[str, Any]
+
+    def __str__(self) -> str:
+        _, _, caller = self.edge.caller.partition(" ")
+        _, _, target = self.edge.target.partition(" ")
+        return f"{caller} → {target}"
 
 
 def isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isolation | None:
@@ -46,80 +68,106 @@ def isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isol
 
 
 def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isolation | None:
-    foreign = {name for other in tenants if other is not tenant for name in other.namespaces}
-    labels = {
-        name_of(space): labels_of(space) for space in cluster.snapshot.current("v1", "Namespace")
-    }
-    visitors = [visitor.namespace.items() for visitor in tenant.expects.visitors]
-    if any(visitor <= labels.get(name, {}).items() for visitor in visitors for name in foreign):
-        return None
+    foreign: set[str] = set()
+    for other in tenants:
+        if other is not tenant:
+            foreign.update(other.namespaces)
 
-    allowed = {
-        "key": policy.NAME_LABEL,
-        "operator": "In",
-        "values": sorted(labels.keys() - foreign),
-    }
-    closed = {
-        name: result
-        for name in tenant.namespaces
-        if (result := _close(cluster, name, allowed, foreign))
-    }
+    namespaces = cluster.snapshot.current("v1", "Namespace")
+    labels = {name_of(namespace): labels_of(namespace) for namespace in namespaces}
+    # The fix would shut out a declared visitor that belongs to another tenant.
+    for visitor in tenant.expects.visitors:
+        if any(visitor.namespace.items() <= labels.get(name, {}).items() for name in foreign):
+            return None
+
+    admitted = sorted(labels.keys() - foreign)
+    allowed = {"key": policy.NAME_LABEL, "operator": "In", "values": admitted}
+    closed: dict[str, _Closing] = {}
+    for name in tenant.namespaces:
+        closing = _close(cluster, name, allowed, foreign)
+        if closing:
+            closed[name] = closing
+
     if not closed:
         return None
 
     dependencies = declared_map(cluster.snapshot)
-    calls = [
-        e
-        for e in dependencies.edges
-        if parts_of(e.target)[1] in closed and parts_of(e.caller)[1] in foreign
-    ]
-    if any(edge.source == "route" for edge in calls):  # its controller is unknown
+    calls = _calls_to_keep(cluster, dependencies.edges, closed, foreign)
+    if calls is None:
         return None
 
-    by_edge = {edge: known_calls.allow_rules(cluster, edge) for edge in calls}
-    if None in by_edge.values():
+    needed = [changes.create(manifest) for manifest in _allow_policies(calls, closed)]
+    for closing in closed.values():
+        needed += closing.changes
+
+    fix = Fix(_summary(tenant, closed, calls, dependencies.gap_text), tuple(needed))
+    return Isolation(fix, {name: closing.policies for name, closing in closed.items()})
+
+
+def _calls_to_keep(
+    cluster: Cluster, edges: Iterable[Edge], closed: Collection[str], foreign: Collection[str]
+) -> list[_Call] | None:
+    """Returns the known calls from other tenants into the closed namespaces; None if one cannot be allowed exactly."""
+    crossing = []
+    for edge in edges:
+        if parts_of(edge.target)[1] in closed and parts_of(edge.caller)[1] in foreign:
+            crossing.append(edge)
+
+    if any(edge.source == "route" for edge in crossing):  # its controller is unknown
         return None
 
-    rules = [(edge, *rule) for edge, needed in by_edge.items() for rule in needed or ()]
-    allowing: dict[str, dict[str, Any]] = {}
-    for edge, pods, rule in rules:
-        _, namespace, service = parts_of(edge.target)
-        # It is created first, and must not isolate its pods from the clients that the new default deny admits.
-        first = [
-            change.body["spec"]["ingress"][0]
-            for change in closed[namespace][0]
-            if change.action == "create"
-        ]
-        spec = allowing.setdefault(
-            edge.target, _manifest(ALLOW_POLICY + service, namespace, pods, first)
-        )["spec"]
-        spec["ingress"] += [] if rule in spec["ingress"] else [rule]
+    by_edge = {edge: known_calls.allow_rules(cluster, edge) for edge in crossing}
+    calls = []
+    for edge, rules in by_edge.items():
+        if rules is None:
+            return None
+        calls += [_Call(edge, pods, rule) for pods, rule in rules]
+    return calls
 
-    kept = listed(
-        f"{edge.caller.partition(' ')[2]} → {edge.target.partition(' ')[2]}" for edge, _, _ in rules
-    )
-    summary = (
+
+def _allow_policies(calls: Iterable[_Call], closed: Mapping[str, _Closing]) -> list[dict[str, Any]]:
+    """Returns a NetworkPolicy for each Service that is called."""
+    by_service: dict[str, dict[str, Any]] = {}
+    for edge, pods, rule in calls:
+        if edge.target not in by_service:
+            _, namespace, service = parts_of(edge.target)
+            # It is created first, and must not isolate its pods from the clients that the new default deny admits.
+            created = [change for change in closed[namespace].changes if change.action == "create"]
+            first = [change.body["spec"]["ingress"][0] for change in created]
+            by_service[edge.target] = _manifest(ALLOW_POLICY + service, namespace, pods, first)
+
+        ingress = by_service[edge.target]["spec"]["ingress"]
+        if rule not in ingress:
+            ingress.append(rule)
+    return list(by_service.values())
+
+
+def _summary(tenant: Tenant, closed: Iterable[str], calls: Iterable[_Call], gaps: str) -> str:
+    other_calls = "Calls of other tenants that the dependency map does not know are not allowed"
+    if gaps:
+        other_calls = f"{other_calls} ({gaps})"
+
+    kept = listed(str(call) for call in calls)
+    if kept:
+        other_calls = f"{other_calls}; it allows {kept}"
+
+    return (
         f"Admit connections to {listed(closed)} only from the current namespaces of {tenant} and of the "
         "platform; the pods of other tenants lose access, and so do hostNetwork pods on other nodes, such as a "
-        "metrics scraper. Egress and DNS do not change. Calls of other tenants that the dependency map does not know "
-        f"are not allowed{dependencies.gap_text and f' ({dependencies.gap_text})'}{kept and f'; it allows {kept}'}."
+        f"metrics scraper. Egress and DNS do not change. {other_calls}."
     )
-    closing = (change for needed, _ in closed.values() for change in needed)
-    fix = Fix(summary, (*map(changes.create, allowing.values()), *closing))
-    return Isolation(fix, {name: policies for name, (_, policies) in closed.items()})
 
 
 def _close(
     cluster: Cluster, namespace: str, allowed: dict[str, Any], foreign: set[str]
-) -> tuple[list[Change], list[policy.Policy]] | None:
+) -> _Closing | None:
+    """Closes one namespace to all but the namespaces that the expression ``allowed`` selects. Returns None if it is
+    closed already, or if the effect of a change is not certain."""
     rules = Rules.of(cluster, namespace)
     templates = pod_specs.read(cluster, namespace)
-    if (
-        rules.admin
-        or rules.unevaluated
-        or templates is None
-        or _is_exposed(cluster, namespace, templates, foreign)
-    ):
+    if rules.admin or rules.unevaluated or templates is None:
+        return None
+    if _is_exposed(cluster, namespace, templates, foreign):
         return None
 
     needed = []
@@ -136,22 +184,21 @@ def _close(
             ]
             needed.append(changes.patch(obj, steps, "json"))
 
-    selectors = [
-        existing.spec.pod_selector for existing in policies if "Ingress" in existing.directions
-    ]
+    selectors = [each.spec.pod_selector for each in policies if "Ingress" in each.directions]
     if not any(selector.everything for selector in selectors):
         # Policies add up: a new one for all pods would open those that another one isolates today.
-        isolated = any(
-            selector.matches(labels_of(pod)) for selector in selectors for pod in templates.values()
-        )
-        if isolated or any(name_of(obj) == NAME for obj in objects):
+        for pod in templates.values():
+            if any(selector.matches(labels_of(pod)) for selector in selectors):
+                return None
+        if any(name_of(obj) == NAME for obj in objects):
             return None
 
         manifest = _manifest(NAME, namespace, {}, [_narrowed({}, allowed)])
-        needed.append(changes.create(manifest, next(iter(objects), None)))
+        like = objects[0] if objects else None
+        needed.append(changes.create(manifest, like))
         policies.append(policy.of(manifest))
 
-    return (needed, policies) if needed else None
+    return _Closing(needed, policies) if needed else None
 
 
 def _manifest(
@@ -182,32 +229,37 @@ def _is_exposed(
     cluster: Cluster, namespace: str, templates: pod_specs.Templates, foreign: set[str]
 ) -> bool:
     """Whether clients that are not pods may connect: no namespaceSelector matches a load balancer or the API server."""
-    current = cluster.snapshot.current
-    services = [service["spec"] for service in current("v1", "Service", namespace)]
-    ports = [
-        port
-        for pod in templates.values()
-        for c in pod_specs.containers(pod)
-        for port in c.get("ports") or ()
-    ]
-    kinds = [
-        k
-        for k in cluster.kinds
-        if k.group.endswith(policy.GROUP) and k.kind.endswith(("Ingress", "Route"))
-    ]
-    routes = (route for kind in kinds for route in current(kind.api_version, kind.kind, namespace))
-    webhooks = [
-        webhook["clientConfig"].get("service") or {}
-        for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
-        for configuration in current("admissionregistration.k8s.io/v1", kind)
-        for webhook in configuration.get("webhooks") or ()
-    ]
-    return (
-        any(
-            spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs")
-            for spec in services
-        )
-        or any(port.get("hostPort") for port in ports)
-        or not all(known_calls.is_served_by_pods(cluster, route, foreign) for route in routes)
-        or any(service.get("namespace") == namespace for service in webhooks)
-    )
+    services = cluster.snapshot.current("v1", "Service", namespace)
+    with_webhooks = _namespaces_of_webhooks(cluster)
+
+    for service in services:
+        spec = service["spec"]
+        if spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs"):
+            return True
+
+    for pod in templates.values():
+        if any(pod_specs.has_host_port(container) for container in pod_specs.containers(pod)):
+            return True
+
+    for route in _routes(cluster, namespace):
+        if not known_calls.is_served_by_pods(cluster, route, foreign):
+            return True
+
+    return namespace in with_webhooks
+
+
+def _routes(cluster: Cluster, namespace: str) -> Iterator[Object]:
+    """Yields the Ingresses, and the routes of the Gateway API."""
+    for kind in cluster.kinds:
+        if kind.group.endswith(policy.GROUP) and kind.kind.endswith(("Ingress", "Route")):
+            yield from cluster.snapshot.current(kind.api_version, kind.kind, namespace)
+
+
+def _namespaces_of_webhooks(cluster: Cluster) -> set[str]:
+    namespaces = set()
+    for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"):
+        for configuration in cluster.snapshot.current("admissionregistration.k8s.io/v1", kind):
+            for webhook in configuration.get("webhooks") or ():
+                service = webhook["clientConfig"].get("service") or {}
+                namespaces.add(service.get("namespace", ""))
+    return namespaces

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, name_of, value_at
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.tenancy.fixes import pod_specs
 
@@ -52,31 +52,29 @@ CONFINED = frozenset({"RuntimeDefault", "Localhost"})
 def set_labels(cluster: Cluster, namespace: Object, levels: Mapping[str, str]) -> dict[str, Fix]:
     """Returns one fix for the modes in ``levels``, by each mode that it sets. It leaves out ``enforce`` unless all pods
     and templates meet that level."""
+    name = name_of(namespace)
     levels = dict(levels)
-    if "enforce" in levels:
-        templates = pod_specs.read(cluster, name_of(namespace))
-        if templates is None or not all(
-            meets(template, levels["enforce"]) for template in templates.values()
-        ):
-            del levels["enforce"]
+    if "enforce" in levels and not _all_pods_meet(cluster, name, levels["enforce"]):
+        del levels["enforce"]
 
     desired = {PREFIX + mode: level for mode, level in levels.items()}
     desired |= {f"{PREFIX}{mode}-version": "latest" for mode in levels}
-    labels = {
-        key: value for key, value in desired.items() if labels_of(namespace).get(key) != value
-    }
-    effect = (
-        f"all current pods and templates meet {levels['enforce']}, and new pods that do not are refused"
-        if "enforce" in levels
-        else "no pod is refused"
-    )
+    current = labels_of(namespace)
+    labels = {key: value for key, value in desired.items() if current.get(key) != value}
+    patch = changes.patch(namespace, {"metadata": {"labels": labels}}, "merge")
+
+    effect = "no pod is refused"
+    if "enforce" in levels:
+        effect = f"all current pods and templates meet {levels['enforce']}, and new pods that do not are refused"
+
     modes = ", ".join(f"{mode}={level}" for mode, level in levels.items())
-    summary = (
-        f"Set Pod Security of namespace {name_of(namespace)} to {modes}, version latest; {effect}."
-    )
-    return dict.fromkeys(
-        levels, Fix(summary, (changes.patch(namespace, {"metadata": {"labels": labels}}, "merge"),))
-    )
+    summary = f"Set Pod Security of namespace {name} to {modes}, version latest; {effect}."
+    return dict.fromkeys(levels, Fix(summary, (patch,)))
+
+
+def _all_pods_meet(cluster: Cluster, namespace: str, level: str) -> bool:
+    templates = pod_specs.read(cluster, namespace)
+    return templates is not None and all(meets(template, level) for template in templates.values())
 
 
 def meets(template: Object, level: str) -> bool:
@@ -90,71 +88,82 @@ def _context(holder: Object) -> Object:
 
 def _is_baseline(template: Object) -> bool:
     spec = template["spec"]
+    if spec.get("hostNetwork") or spec.get("hostPID") or spec.get("hostIPC"):
+        return False
+    if any("hostPath" in volume for volume in spec.get("volumes") or ()):
+        return False
+
     containers = pod_specs.containers(template)
-    handlers = [
-        c.get(probe) or {}
-        for c in containers
-        for probe in ("livenessProbe", "readinessProbe", "startupProbe")
-    ]
-    handlers += [
-        hook
-        for c in containers
-        for hook in (c.get("lifecycle") or {}).values()
-        if isinstance(hook, dict)
-    ]
-    profiles = [
-        value
-        for key, value in annotations_of(template).items()
-        if key.startswith("container.apparmor.")
-    ]
-    return not (
-        any(spec.get(field) for field in ("hostNetwork", "hostPID", "hostIPC"))
-        or any("hostPath" in volume for volume in spec.get("volumes") or ())
-        or any(
-            port.get("hostPort")
-            for container in containers
-            for port in container.get("ports") or ()
-        )
-        or any(
-            (handler.get(action) or {}).get("host")
-            for handler in handlers
-            for action in ("httpGet", "tcpSocket")
-        )
-        or any(not profile.startswith(("runtime/default", "localhost/")) for profile in profiles)
-    ) and all(_is_baseline_context(_context(holder)) for holder in (spec, *containers))
+    for container in containers:
+        if pod_specs.has_host_port(container) or _calls_other_host(container):
+            return False
+
+    for key, profile in annotations_of(template).items():
+        if key.startswith("container.apparmor."):
+            if not profile.startswith(("runtime/default", "localhost/")):
+                return False
+
+    return all(_is_baseline_context(_context(holder)) for holder in (spec, *containers))
+
+
+def _calls_other_host(container: Object) -> bool:
+    """Whether a probe or a lifecycle hook sets ``host``, which the kubelet then connects to."""
+    handlers = [container.get(f"{name}Probe") for name in ("liveness", "readiness", "startup")]
+    handlers += (container.get("lifecycle") or {}).values()
+    for handler in handlers:
+        if not isinstance(handler, dict):
+            continue  # an absent probe, or lifecycle.stopSignal
+        if value_at(handler, "httpGet.host") or value_at(handler, "tcpSocket.host"):
+            return True
+    return False
 
 
 def _is_baseline_context(context: Object) -> bool:
+    """Checks the securityContext of a pod or of a container."""
+    if context.get("privileged") or value_at(context, "windowsOptions.hostProcess"):
+        return False
+    if not CAPABILITIES.issuperset(value_at(context, "capabilities.add") or ()):
+        return False
+    if not SYSCTLS.issuperset(sysctl["name"] for sysctl in context.get("sysctls") or ()):
+        return False
+    if context.get("procMount", "Default") != "Default":
+        return False
+
+    for key in ("seccompProfile", "appArmorProfile"):
+        if key in context and context[key].get("type") not in CONFINED:
+            return False
+
     selinux = context.get("seLinuxOptions") or {}
-    return (
-        not (context.get("privileged") or (context.get("windowsOptions") or {}).get("hostProcess"))
-        and CAPABILITIES.issuperset((context.get("capabilities") or {}).get("add") or ())
-        and SYSCTLS.issuperset(sysctl["name"] for sysctl in context.get("sysctls") or ())
-        and context.get("procMount", "Default") == "Default"
-        and all(
-            context[key].get("type") in CONFINED
-            for key in ("seccompProfile", "appArmorProfile")
-            if key in context
-        )
-        and selinux.get("type", "") in SELINUX_TYPES
-        and not (selinux.get("user") or selinux.get("role"))
-    )
+    if selinux.get("user") or selinux.get("role"):
+        return False
+    return selinux.get("type", "") in SELINUX_TYPES
 
 
 def _is_restricted(template: Object) -> bool:
-    pod = _context(template["spec"])
-    contexts = [{**pod, **_context(container)} for container in pod_specs.containers(template)]
-    return (
-        all(volume.keys() - {"name"} <= VOLUMES for volume in template["spec"].get("volumes") or ())
-        and pod.get("runAsNonRoot") is not False
-        and pod.get("runAsUser") != 0
-        and all(
-            context.get("allowPrivilegeEscalation") is False
-            and context.get("runAsNonRoot")
-            and context.get("runAsUser") != 0
-            and context.get("seccompProfile")
-            and "ALL" in ((context.get("capabilities") or {}).get("drop") or ())
-            and {*(context["capabilities"].get("add") or ())} <= {"NET_BIND_SERVICE"}
-            for context in contexts
-        )
-    )
+    """Checks what the level ``restricted`` adds to ``baseline``."""
+    spec = template["spec"]
+    for volume in spec.get("volumes") or ():
+        if not VOLUMES.issuperset(volume.keys() - {"name"}):
+            return False
+
+    # The pod may not ask for root, even if every container overrides that.
+    pod = _context(spec)
+    if pod.get("runAsNonRoot") is False or pod.get("runAsUser") == 0:
+        return False
+
+    containers = pod_specs.containers(template)
+    return all(_is_restricted_context({**pod, **_context(container)}) for container in containers)
+
+
+def _is_restricted_context(context: Object) -> bool:
+    """Checks the securityContext of a container, with what it inherits from its pod."""
+    if context.get("allowPrivilegeEscalation") is not False:
+        return False
+    if not context.get("runAsNonRoot") or context.get("runAsUser") == 0:
+        return False
+    if not context.get("seccompProfile"):
+        return False
+
+    dropped = value_at(context, "capabilities.drop") or ()
+    added = value_at(context, "capabilities.add") or ()
+    return "ALL" in dropped and set(added) <= {"NET_BIND_SERVICE"}

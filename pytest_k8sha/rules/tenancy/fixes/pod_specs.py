@@ -52,3 +52,7 @@ def _creates_pods(obj: Mapping[str, Any]) -> bool:
 
 def containers(template: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*(template["spec"].get("initContainers") or ()), *template["spec"]["containers"]]
+
+
+def has_host_port(container: Mapping[str, Any]) -> bool:
+    return any(port.get("hostPort") for port in container.get("ports") or ())

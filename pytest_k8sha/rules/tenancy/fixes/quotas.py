@@ -40,70 +40,69 @@ def add_counts(cluster: Cluster, tenant: Tenant, namespace: str) -> dict[str, Fi
         if not missing or any(quota.name == NAME for quota in existing):
             return {}
 
-        peak = _peak(cluster, namespace)
-        unscoped = [
-            q for other in tenant.namespaces for q in quotas(cluster, other) if not q.scoped
-        ]
-        like = next(iter(cluster.snapshot.current("v1", "ResourceQuota", namespace)), None)
+        # The union of counters has the larger count of each.
+        peak = _counts_at_largest_scale(cluster, namespace) | _current_counts(cluster, namespace)
+        unscoped = []
+        for other in tenant.namespaces:
+            unscoped += [quota for quota in quotas(cluster, other) if not quota.scoped]
+        objects = cluster.snapshot.current("v1", "ResourceQuota", namespace)
     except K8shaError:
         return {}
 
     hard = {}
     for resource in missing:
         elsewhere = [int(quota.hard[resource]) for quota in unscoped if resource in quota.hard]
-        hard[resource] = str(
-            max(HEADROOM * peak[resource], max(elsewhere, default=MINIMUM[resource]))
-        )
+        usual = max(elsewhere, default=MINIMUM[resource])
+        hard[resource] = str(max(HEADROOM * peak[resource], usual))
 
-    metadata = {"name": NAME, "namespace": namespace}
     manifest = {
         "apiVersion": "v1",
         "kind": "ResourceQuota",
-        "metadata": metadata,
+        "metadata": {"name": NAME, "namespace": namespace},
         "spec": {"hard": hard},
     }
+    like = objects[0] if objects else None
     limits = ", ".join(
         f"{resource} to {limit} (needed now: {peak[resource]})" for resource, limit in hard.items()
     )
-    fix = Fix(
-        f"Limit {limits} in namespace {namespace}; any more are refused.",
-        (changes.create(manifest, like),),
-    )
-    return dict.fromkeys(
-        ["missing:ResourceQuota", *(f"missing-quota:{resource}" for resource in missing)], fix
-    )
+    summary = f"Limit {limits} in namespace {namespace}; any more are refused."
+    fix = Fix(summary, (changes.create(manifest, like),))
+
+    resolved = [f"missing-quota:{resource}" for resource in missing]
+    return dict.fromkeys(["missing:ResourceQuota", *resolved], fix)
 
 
-def _peak(cluster: Cluster, namespace: str) -> Counter[str]:
-    """Counts the objects that the namespace has, or that its workloads have at their largest scale."""
+def _counts_at_largest_scale(cluster: Cluster, namespace: str) -> Counter[str]:
+    """Counts the pods and claims that the workloads of a namespace can ask for."""
     current = cluster.snapshot.current
-    scales = {
-        (hpa["spec"]["scaleTargetRef"]["kind"], hpa["spec"]["scaleTargetRef"]["name"]): hpa["spec"][
-            "maxReplicas"
-        ]
-        for hpa in current("autoscaling/v2", "HorizontalPodAutoscaler", namespace)
-    }
-    desired: Counter[str] = Counter()
+    max_replicas = {}
+    for autoscaler in current("autoscaling/v2", "HorizontalPodAutoscaler", namespace):
+        target = autoscaler["spec"]["scaleTargetRef"]
+        max_replicas[target["kind"], target["name"]] = autoscaler["spec"]["maxReplicas"]
+
+    counts: Counter[str] = Counter()
     for kind in ("Deployment", "StatefulSet"):
         for obj in current("apps/v1", kind, namespace):
-            replicas = max(obj["spec"].get("replicas", 1), scales.pop((kind, name_of(obj)), 0))
-            desired["pods"] += replicas
-            desired["persistentvolumeclaims"] += replicas * len(
-                obj["spec"].get("volumeClaimTemplates") or ()
-            )
+            autoscaled = max_replicas.pop((kind, name_of(obj)), 0)
+            replicas = max(obj["spec"].get("replicas", 1), autoscaled)
+            claims = obj["spec"].get("volumeClaimTemplates") or ()
+            counts["pods"] += replicas
+            counts["persistentvolumeclaims"] += replicas * len(claims)
 
-    desired["pods"] += sum(scales.values())
-    jobs = [
-        cron["spec"]["jobTemplate"]["spec"] for cron in current("batch/v1", "CronJob", namespace)
-    ]
-    desired["pods"] += sum(job.get("parallelism", 1) for job in jobs)
-    services = [service["spec"] for service in current("v1", "Service", namespace)]
-    existing = {
-        "pods": sum(not is_terminated(pod) for pod in current("v1", "Pod", namespace)),
-        "persistentvolumeclaims": len(current("v1", "PersistentVolumeClaim", namespace)),
-        "services.loadbalancers": sum(spec.get("type") == "LoadBalancer" for spec in services),
-        "services.nodeports": sum(
-            "nodePort" in port for spec in services for port in spec.get("ports") or ()
-        ),
-    }
-    return desired | Counter(existing)
+    counts["pods"] += sum(max_replicas.values())  # the autoscalers of other kinds
+    for cron_job in current("batch/v1", "CronJob", namespace):
+        counts["pods"] += cron_job["spec"]["jobTemplate"]["spec"].get("parallelism", 1)
+    return counts
+
+
+def _current_counts(cluster: Cluster, namespace: str) -> Counter[str]:
+    current = cluster.snapshot.current
+    counts: Counter[str] = Counter()
+    for service in current("v1", "Service", namespace):
+        spec = service["spec"]
+        counts["services.loadbalancers"] += spec.get("type") == "LoadBalancer"
+        counts["services.nodeports"] += sum("nodePort" in port for port in spec.get("ports") or ())
+
+    counts["pods"] = sum(not is_terminated(pod) for pod in current("v1", "Pod", namespace))
+    counts["persistentvolumeclaims"] = len(current("v1", "PersistentVolumeClaim", namespace))
+    return counts

@@ -59,10 +59,11 @@ class Access:
             context = (
                 contexts.get(config.get("current-context")) or config["contexts"][0]["context"]
             )
-            server, user = (
-                {entry["name"]: entry[part] for entry in config[f"{part}s"]}[context[part]]
-                for part in ("cluster", "user")
-            )
+            servers = {entry["name"]: entry["cluster"] for entry in config["clusters"]}
+            users = {entry["name"]: entry["user"] for entry in config["users"]}
+            server = servers[context["cluster"]]
+            user = users[context["user"]]
+
             used_server = {key: server[key] for key in _SERVER_KEYS if server.get(key)}
             access = cls(used_server, {key: user[key] for key in _USER_KEYS if user.get(key)})
             host.run.secrets.update(

@@ -15,6 +15,7 @@ from pytest_k8sha.rules.tenancy import pod_variants
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.rules.tenancy.guests.model import Guest
     from pytest_k8sha.rules.tenancy.guests.session import GuestSession
 
 MARK = "k8sha.dev/guest-probe"
@@ -45,19 +46,17 @@ def manifest(session: GuestSession, namespace: str, **spec: Any) -> Object:
 
 def denial_in(message: str) -> Denial | None:
     """Returns the denial that a controller quotes in an event, after its own words."""
-    starts = [
-        0,
-        *(
-            match.end()
-            for match in re.finditer(r"is forbidden: |host cluster: |create object: ", message)
-        ),
-    ]
-    return next(filter(None, (attribute_message(message[start:]) for start in starts)), None)
+    introductions = re.finditer(r"is forbidden: |host cluster: |create object: ", message)
+    starts = [match.end() for match in introductions]
+    for start in (0, *starts):
+        denial = attribute_message(message[start:])
+        if denial:
+            return denial
+    return None
 
 
 def submit(session: GuestSession, pod: Object) -> Outcome:
     """Creates the pod, waits for the outcome, and deletes the pod. Raises `RequestError`."""
-    guest = session.guest
     name = name_of(pod)
     namespace = pod["metadata"]["namespace"]
     pods = session.client.resource("v1", "Pod")
@@ -70,15 +69,10 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
     def observe() -> Outcome:
         warnings = events.list(namespace, fields=f"involvedObject.name={name},type=Warning")
         messages = [event.get("message", "") for event in warnings]
-        on_host = (
-            obj
-            for home in guest.namespaces
-            for obj in guest.cluster.resource("v1", "Pod").list(home)
-        )
         return Outcome(
-            next((obj for obj in on_host if name in labels_of(obj).values()), None),
-            next(filter(None, map(denial_in, messages)), None),
-            "; ".join(messages) or "the pod has no event",
+            arrived=_find_on_host(session.guest, name),
+            denial=_first_denial(messages),
+            detail="; ".join(messages) or "the pod has no event",
         )
 
     try:
@@ -94,6 +88,23 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
         return Outcome(detail=str(error))
     finally:
         pods.delete(name, namespace, grace=0, missing_ok=True)
+
+
+def _find_on_host(guest: Guest, name: str) -> Object | None:
+    """Finds the copy of a guest's pod by the value of its label; see `GuestModel.shares_nodes`."""
+    for namespace in guest.namespaces:
+        for pod in guest.cluster.resource("v1", "Pod").list(namespace):
+            if name in labels_of(pod).values():
+                return pod
+    return None
+
+
+def _first_denial(messages: list[str]) -> Denial | None:
+    for message in messages:
+        denial = denial_in(message)
+        if denial:
+            return denial
+    return None
 
 
 def populate(session: GuestSession) -> None:

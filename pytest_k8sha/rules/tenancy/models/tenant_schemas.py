@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -37,36 +36,36 @@ def normalized(tenant: Object, namespaces: Sequence[str]) -> Object:
     """Returns a Tenant of the handbook schema in the other one, with these namespaces; any other Tenant as it is."""
     if not has_handbook_schema(tenant):
         return tenant
+    return {**tenant, "spec": _spec(tenant["spec"], namespaces), "status": _status(tenant)}
 
-    spec = tenant["spec"]
-    status = tenant.get("status") or {}
-    users = grouped(
-        (u.get("role", ""), {"kind": "User", "name": u.get("email", "")})
-        for u in spec.get("users") or []
-    )
+
+def _spec(spec: Object, namespaces: Sequence[str]) -> Object:
+    users: dict[str, list[Object]] = {}
+    for user in spec.get("users") or []:
+        subject = {"kind": "User", "name": user.get("email", "")}
+        users.setdefault(user.get("role", ""), []).append(subject)
+
+    # The schema does not say whether an allowed namespace is a client or a server.
+    networking = {"isolation": False, "eitherDirection": True}
+    networking.update(spec.get("networking") or {})
     return {
-        **tenant,
-        "spec": {
-            "namespaces": list(namespaces),
-            "quota": _renamed(spec.get("resourceQuota")),
-            # The schema does not say whether an allowed namespace is a client or a server.
-            "networking": {
-                "isolation": False,
-                "eitherDirection": True,
-                **(spec.get("networking") or {}),
-            },
-            "security": {"podSecurity": value_at(spec, "security.podSecurityStandard")},
-            "users": users,
-        },
-        "status": {
-            "phase": "Ready" if status.get("phase") == "Active" else status.get("phase"),
-            "conditions": status.get("conditions") or [],
-            "observedGeneration": tenant["metadata"].get("generation"),
-            "usage": {
-                name: {"used": str(used)}
-                for name, used in _renamed(status.get("resourceUsage")).items()
-            },
-        },
+        "namespaces": list(namespaces),
+        "quota": _renamed(spec.get("resourceQuota")),
+        "networking": networking,
+        "security": {"podSecurity": value_at(spec, "security.podSecurityStandard")},
+        "users": users,
+    }
+
+
+def _status(tenant: Object) -> Object:
+    status = tenant.get("status") or {}
+    phase = status.get("phase")
+    usage = _renamed(status.get("resourceUsage"))
+    return {
+        "phase": "Ready" if phase == "Active" else phase,
+        "conditions": status.get("conditions") or [],
+        "observedGeneration": tenant["metadata"].get("generation"),
+        "usage": {name: {"used": str(used)} for name, used in usage.items()},
     }
 
 

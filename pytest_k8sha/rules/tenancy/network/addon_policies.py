@@ -85,14 +85,11 @@ class AddonPolicies:
 
     @cached_property
     def _comparisons(self) -> list[Comparison]:
-        conditions = (
-            each for enforcer in (*self.plugins, *self.meshes) for each in enforcer.conditions()
-        )
-        return [
-            *dict.fromkeys(
-                atom for each in conditions for atom in atoms(each) if isinstance(atom, Comparison)
-            )
-        ]
+        comparisons = []
+        for enforcer in (*self.plugins, *self.meshes):
+            for condition in enforcer.conditions():
+                comparisons += [atom for atom in atoms(condition) if isinstance(atom, Comparison)]
+        return list(dict.fromkeys(comparisons))
 
     def keys(self, attribute: Attribute) -> set[str]:
         """Returns the keys of the labels that the policies use."""

@@ -51,20 +51,24 @@ def has_answered(lane: Lane) -> bool:
     if lane.answered is None and not lane.problem:
         return False
 
-    try:
-        responses, errors = (
-            dialled(lane.body) if lane.status == 200 else ([], [lane.problem or lane.body])
-        )
-    except ValueError as error:
-        raise Inconclusive("the client pod gave an answer that cannot be read") from error
+    errors = [lane.problem or lane.body]
+    if lane.status == 200:
+        try:
+            responses, errors = dialled(lane.body)
+        except ValueError as error:
+            raise Inconclusive("the client pod gave an answer that cannot be read") from error
 
-    if responses or (
-        not lane.problem
-        and any(phrase in text for text in errors for phrase in (*SILENT, *REFUSED))
-    ):
-        return bool(responses)
+        if responses:
+            return True
 
+    if not lane.problem and any(_is_from_network(text) for text in errors):
+        return False
     raise Inconclusive(f"the client pod could not send a request: {'; '.join(errors)[:200]}")
+
+
+def _is_from_network(error: str) -> bool:
+    """Whether an error of the agent says that its request was dropped or refused."""
+    return any(phrase in error for phrase in (*SILENT, *REFUSED))
 
 
 def await_answers(
@@ -93,12 +97,11 @@ def await_answers(
             break
         clock.pause(INTERVAL)
 
-    if (
-        name != ADDRESSES
-        and (down := [node for node in pending if not answers[node][1]]) == pending
-    ):
+    # A pod that is down says nothing about a policy.
+    all_down = not any(answers[node][1] for node in pending)
+    if all_down and name != ADDRESSES:
         raise Inconclusive(
-            f"the pods on {', '.join(down)} stopped answering on the port that the policy allows"
+            f"the pods on {', '.join(pending)} stopped answering on the port that the policy allows"
         )
 
     attribute = "still answer on a port that it denies" if denied else "do not answer"
@@ -129,19 +132,19 @@ class NetworkChanges:
             except WaitTimeout:
                 return [Step(ADDRESSES, timeout, self._not_started(pods, timeout))]
 
-            look = partial(self._look, pods)
-            steps = [await_answers(ADDRESSES, look, denied=False, start=start, timeout=timeout)]
+            probe = partial(self._probe, pods)
+            steps = [await_answers(ADDRESSES, probe, denied=False, start=start, timeout=timeout)]
             if not steps[-1].problem:
                 start = clock.now()
                 with self._policy(labels):
                     steps.append(
-                        await_answers(ENFORCED, look, denied=True, start=start, timeout=timeout)
+                        await_answers(ENFORCED, probe, denied=True, start=start, timeout=timeout)
                     )
                     start = clock.now()
 
             if not steps[-1].problem:
                 steps.append(
-                    await_answers(LIFTED, look, denied=False, start=start, timeout=timeout)
+                    await_answers(LIFTED, probe, denied=False, start=start, timeout=timeout)
                 )
         return steps
 
@@ -163,14 +166,17 @@ class NetworkChanges:
 
         return f"after {timeout:g} s, the new pods on {', '.join(sorted(nodes))} have no address"
 
-    def _look(self, pods: Sequence[Object]) -> Answers:
-        paths = [
-            dial(pod["status"]["podIP"], port, "http", b"hostname")
-            for pod in pods
-            for port in (DENIED, ALLOWED)
-        ]
-        answered = map(has_answered, self.client.batch(paths, DIAL_TIMEOUT))
-        return {pod["spec"]["nodeName"]: (next(answered), next(answered)) for pod in pods}
+    def _probe(self, pods: Sequence[Object]) -> Answers:
+        paths = []
+        for pod in pods:
+            ip = pod["status"]["podIP"]
+            paths += [dial(ip, port, "http", b"hostname") for port in (DENIED, ALLOWED)]
+
+        answered = [has_answered(lane) for lane in self.client.batch(paths, DIAL_TIMEOUT)]
+        answers = {}
+        for pod, denied, allowed in zip(pods, answered[::2], answered[1::2], strict=True):
+            answers[pod["spec"]["nodeName"]] = denied, allowed
+        return answers
 
     @contextmanager
     def _policy(self, labels: Mapping[str, str]) -> Iterator[None]:

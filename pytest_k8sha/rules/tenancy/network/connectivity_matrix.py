@@ -159,13 +159,14 @@ def cells(
 ) -> list[Cell]:
     """Returns the connections from every source to every listener, on all its ports and routes. ``nodes`` are used for
     node ports."""
-    return [
-        Cell(source, route, protocol, host, port, ends, to.ask, to.what)
-        for source, to in product(sources, listeners)
-        for protocol, number in to.ports
-        for route, host, port, ends in _routes(to, protocol, number, nodes, domain)
-        if route in routes or route is Route.ADDRESS
-    ]
+    found = []
+    for source, to in product(sources, listeners):
+        for protocol, number in to.ports:
+            for route, host, port, ends in _routes(to, protocol, number, nodes, domain):
+                # A target that is no pod has only its address, whichever routes were asked for.
+                if route in routes or route is Route.ADDRESS:
+                    found.append(Cell(source, route, protocol, host, port, ends, to.ask, to.what))
+    return found
 
 
 def _routes(

@@ -77,42 +77,62 @@ def settle(
     """
     began = clock.now() if since is None else since
     deadline = clock.Deadline(timeout)
-    times: list[float] = []
+    is_control = lifted is None
+    state = "are open without policies" if is_control else "follow the policies"
+
+    durations: list[float] = []
     last: dict[Cell, Outcome] = {}
-    equal = 0
+    equal_rounds = 0
     lo = 0.0
     hi: float | None = None
-    state = "are open without policies" if lifted is None else "follow the policies"
     while True:
         report_wait(f"{len(promises)} connections {state}, {agreeing} times in a row", deadline)
         start = clock.now()
         table = Table(promises, eyes.look(list(promises), timeout=probe_timeout), lifted or {})
-        times.append(clock.now() - start)
-        # OPEN and REACHED count as the same: a change between them is not a change in enforcement.
-        outcomes = {
-            cell: Outcome.OPEN if s.outcome.through else s.outcome for cell, s in table.seen.items()
-        }
-        equal = equal + 1 if outcomes == last else 1
+        durations.append(clock.now() - start)
+
+        outcomes = _outcomes(table)
+        equal_rounds = equal_rounds + 1 if outcomes == last else 1
         last = outcomes
-        unobserved = any(s.outcome is Outcome.UNSEEN for s in table.seen.values())
-        late = table.differences if lifted is not None else [*table.differences, *table.closed]
-        as_expected = not unobserved and not any(counts(cell) for cell in late)
-        if as_expected and hi is None:
-            hi = clock.now() - began
-        elif not as_expected:
+
+        as_expected = _is_as_expected(table, counts, is_control=is_control)
+        if not as_expected:
             lo = start - began
             hi = None
             # Responses are slow on a busy machine, so increase the timeout, up to the agent's own.
             probe_timeout = max(probe_timeout, min(1.5 * probe_timeout, LONGEST))
+        elif hi is None:
+            hi = clock.now() - began
 
-        # Rounds are slow on a busy machine: after one that is as expected, allow time for another to confirm it.
-        longest = (3 if as_expected else 2) * timeout
-        if (as_expected and equal >= agreeing) or (
-            deadline.passed and (equal >= agreeing or deadline.spent > longest)
-        ):
-            return Settled(
-                table, equal >= agreeing, len(times), max(lo, 0.0), hi, deadline.spent, times
-            )
+        stable = equal_rounds >= agreeing
+        if stable:
+            is_done = as_expected or deadline.passed
+        else:
+            # Rounds are slow on a busy machine: after one that is as expected, allow time for another to confirm it.
+            longest = 3 * timeout if as_expected else 2 * timeout
+            is_done = deadline.passed and deadline.spent > longest
+
+        if is_done:
+            rounds = len(durations)
+            return Settled(table, stable, rounds, max(lo, 0.0), hi, deadline.spent, durations)
+
+
+def _outcomes(table: Table) -> dict[Cell, Outcome]:
+    """OPEN and REACHED count as the same: a change between them is not a change in enforcement."""
+    outcomes = {}
+    for cell, result in table.seen.items():
+        outcomes[cell] = Outcome.OPEN if result.outcome.through else result.outcome
+    return outcomes
+
+
+def _is_as_expected(table: Table, counts: Callable[[Cell], bool], *, is_control: bool) -> bool:
+    if any(result.outcome is Outcome.UNSEEN for result in table.seen.values()):
+        return False
+
+    late = table.differences
+    if is_control:
+        late += table.closed
+    return not any(counts(cell) for cell in late)
 
 
 def probe_timeout_after(observations: Mapping[Cell, ProbeResult]) -> float:
@@ -203,13 +223,28 @@ def verdict(
 ) -> Enforced:
     """Returns the bounds that the probes imply. Ignores probes lost on the control connection and, if packets are
     ``resent``, responses that may belong to a retransmission."""
-    usable = [lane for lane in lanes if not (lane.problem or (resent and retransmitted(lane)))]
-    answers = [(lane.sent - began, answered(lane)) for lane in usable]
-    expect_open = towards is Expected.OPEN
-    unchanged = [at for at, open_ in answers if open_ is not expect_open]
-    lo = max(0.0, unchanged[-1]) if unchanged else 0.0
-    after = [at for at, open_ in answers if open_ is expect_open and (at > lo or not unchanged)]
-    if after:
-        return Enforced(lo, max(after[0], lo), len(answers))
+    times = []
+    unchanged = []
+    changed = []
+    for lane in lanes:
+        if lane.problem or (resent and retransmitted(lane)):
+            continue
 
-    return Enforced(answers[-1][0] if answers else 0.0, None, len(answers))
+        at = lane.sent - began
+        times.append(at)
+        if answered(lane) == (towards is Expected.OPEN):
+            changed.append(at)
+        else:
+            unchanged.append(at)
+
+    # The change has taken effect only after the last probe that contradicts it.
+    lo = 0.0
+    if unchanged:
+        lo = max(0.0, unchanged[-1])
+        changed = [at for at in changed if at > lo]
+
+    if changed:
+        return Enforced(lo, max(changed[0], lo), len(times))
+
+    observed = times[-1] if times else 0.0
+    return Enforced(observed, None, len(times))

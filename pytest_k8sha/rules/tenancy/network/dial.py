@@ -84,45 +84,32 @@ class ConnectivityProber:
             chain.from_iterable(parallel_map(probe, by_source, workers=max(1, len(by_source))))
         )
         observations = {cell: classify(cell, lanes[cell], nonces[cell]) for cell in cells}
-        return self._with_logs(observations, nonces, began)
+        _mark_unresolved_names(observations)
+        self._check_logs(observations, nonces, began)
+        return observations
 
-    def _with_logs(
+    def _check_logs(
         self, observations: dict[Cell, ProbeResult], nonces: Mapping[Cell, str], began: float
-    ) -> dict[Cell, ProbeResult]:
+    ) -> None:
         """Checks unanswered probes against the server logs: a logged nonce means that the packet arrived."""
-        without_dns = {
-            c.source for c, s in observations.items() if c.ask is Ask.DNS and not s.outcome.through
-        }
+        unanswered = []
+        targets = set()
         for cell, result in observations.items():
-            if (
-                cell.route is Route.SERVICE_NAME
-                and cell.source in without_dns
-                and result.outcome is Outcome.BLOCKED
-            ):
-                # The resolver's timeout is longer than the batch's.
-                observations[cell] = ProbeResult(
-                    Outcome.NO_NAME, "timed out, and so did the DNS probe"
-                )
+            if cell.ask is Ask.ECHO and result.outcome in {Outcome.BLOCKED, Outcome.REACHED}:
+                unanswered.append(cell)
+                targets |= {str(end) for end, _ in cell.ends}
 
-        without_nonce = {Outcome.BLOCKED, Outcome.REACHED}
-        unanswered = [
-            c
-            for c, result in observations.items()
-            if result.outcome in without_nonce and c.ask is Ask.ECHO
-        ]
-        ends = {str(end) for cell in unanswered for end, _ in cell.ends}
-        arrived, unread = self.logs([s for s in self.servers if str(s.pod) in ends], began)
+        servers = [server for server in self.servers if str(server.pod) in targets]
+        arrived, unread = self.logs(servers, began)
         for cell in unanswered:
-            logged = arrived.get(nonces[cell])
-            if logged:
-                detail = f"no answer with the nonce came back, but {logged[0]} logged it"
-                observations[cell] = ProbeResult(
-                    Outcome.REACHED, detail, None, logged[1], logged[0]
-                )
-            elif errors := [unread[str(end)] for end, _ in cell.ends if str(end) in unread]:
+            errors = [unread[str(end)] for end, _ in cell.ends if str(end) in unread]
+            if nonces[cell] in arrived:
+                pod, client_ip = arrived[nonces[cell]]
+                detail = f"no answer with the nonce came back, but {pod} logged it"
+                observations[cell] = ProbeResult(Outcome.REACHED, detail, None, client_ip, pod)
+            elif errors:
                 detail = f"no answer, and the server's log cannot be read: {errors[0]}"
                 observations[cell] = ProbeResult(Outcome.UNSEEN, detail)
-        return observations
 
     def logs(
         self, servers: Sequence[Server], since: float
@@ -146,6 +133,19 @@ class ConnectivityProber:
                 unread[str(server.pod)] = problem
             arrived |= {nonce: (str(server.pod), client) for nonce, client in _ECHOED.findall(text)}
         return arrived, unread
+
+
+def _mark_unresolved_names(observations: dict[Cell, ProbeResult]) -> None:
+    """A probe by name from a source without DNS proves no block: the resolver's timeout is longer than the batch's."""
+    without_dns = set()
+    for cell, result in observations.items():
+        if cell.ask is Ask.DNS and not result.outcome.through:
+            without_dns.add(cell.source)
+
+    for cell, result in observations.items():
+        needs_dns = cell.route is Route.SERVICE_NAME
+        if needs_dns and cell.source in without_dns and result.outcome is Outcome.BLOCKED:
+            observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
 
 
 def question(cell: Cell, nonce: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -35,6 +35,16 @@ class NamedPort:
     protocol: str = TCP
 
 
+def _named_ports(pod_spec: Mapping[str, Any]) -> Iterator[NamedPort]:
+    # Restartable init containers are sidecars, and their ports count like any other's.
+    init_containers = pod_spec.get("initContainers") or []
+    sidecars = [each for each in init_containers if each.get("restartPolicy") == "Always"]
+    for container in (*pod_spec["containers"], *sidecars):
+        for port in container.get("ports") or []:
+            if port.get("name"):
+                yield NamedPort(port["name"], port["containerPort"], port.get("protocol", TCP))
+
+
 @dataclass(frozen=True)
 class Pod:
     """A pod as a policy sees it. ``ip`` is the address that the connection uses; `at` selects another one."""
@@ -53,28 +63,15 @@ class Pod:
         """Converts a Pod object, which must have ``status.podIP``."""
         spec = obj["spec"]
         status = obj.get("status") or {}
-        # Restartable init containers are sidecars, and their ports count like any other's.
-        sidecars = [
-            c for c in spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"
-        ]
-        ports = tuple(
-            NamedPort(port["name"], port["containerPort"], port.get("protocol", TCP))
-            for container in [*spec["containers"], *sidecars]
-            for port in container.get("ports") or []
-            if port.get("name")
-        )
-        ips = tuple(entry["ip"] for entry in status.get("podIPs") or [])
-        node = spec.get("nodeName", "")
-        host_network = bool(spec.get("hostNetwork"))
         return cls(
-            name_of(obj),
-            namespace,
-            status["podIP"],
-            dict(labels_of(obj)),
-            node,
-            host_network,
-            ports,
-            ips,
+            name=name_of(obj),
+            namespace=namespace,
+            ip=status["podIP"],
+            labels=dict(labels_of(obj)),
+            node=spec.get("nodeName", ""),
+            host_network=bool(spec.get("hostNetwork")),
+            ports=tuple(_named_ports(spec)),
+            ips=tuple(entry["ip"] for entry in status.get("podIPs") or []),
         )
 
     def at(self, ip: str) -> Pod:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
@@ -16,7 +17,8 @@ from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
+    from pytest_k8sha.rules.tenancy.network.admin import AdminIngress, AdminPolicy
+    from pytest_k8sha.rules.tenancy.network.policy import EgressRule, IngressRule
     from pytest_k8sha.rules.tenancy.network.reachability import TenantPods
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
@@ -31,63 +33,60 @@ def is_protected(key: str) -> bool:
 
 def selectors(policies: Iterable[Policy], admin: Iterable[AdminPolicy]) -> list[Selector]:
     """The namespace selectors of ingress rules that use a label that is not protected."""
-    used = [
-        peer.namespace_selector
-        for policy in policies
-        for rule in policy.rules("Ingress")
-        for peer in rule.peers
-    ]
-    used += [
-        peer.namespace_selector
-        for policy in admin
-        for rule in policy.spec.ingress
-        for peer in rule.peers
-    ]
-    return [selector for selector in used if selector and not all(map(is_protected, selector.keys))]
+    rules: list[IngressRule | EgressRule | AdminIngress] = []
+    for policy in policies:
+        rules += policy.rules("Ingress")
+    for admin_policy in admin:
+        rules += admin_policy.spec.ingress
+
+    found = []
+    for rule in rules:
+        for peer in rule.peers:
+            selector = peer.namespace_selector
+            if selector and not all(is_protected(key) for key in selector.keys):
+                found.append(selector)
+    return found
 
 
 def writers(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, str]:
     """Maps each namespace to a user of its tenant who may update it or create another. Empty if RBAC cannot be read."""
+    found = {}
     try:
         rbac = RbacRules.of_cluster(cluster)
-        return {
-            namespace: str(persona)
-            for tenant in tenants
-            for persona in reversed(tenant.people())
-            for namespace in tenant.namespaces
-            if _may_label(rbac, persona, namespace)
-        }
+        for tenant in tenants:
+            # Of several, the first is named, and personas come before service accounts.
+            for persona, namespace in product(reversed(tenant.people()), tenant.namespaces):
+                if _may_label(rbac, persona, namespace):
+                    found[namespace] = str(persona)
     except K8shaError:
         return {}
+    return found
 
 
 def _may_label(rbac: RbacRules, persona: Persona, namespace: str) -> bool:
-    cluster_wide, local = (
-        map(Rule.of, rbac.of(persona.user, persona.groups, scope)) for scope in ("", namespace)
-    )
-    return any(rule.matches(CREATE) and not rule.names for rule in cluster_wide) or any(
-        any(map(rule.matches, WRITES)) and (not rule.names or namespace in rule.names)
-        for rule in local
-    )
+    for rule in map(Rule.of, rbac.of(persona.user, persona.groups, "")):
+        if rule.matches(CREATE) and not rule.names:
+            return True
+
+    # A RoleBinding in a namespace also applies to the Namespace object itself.
+    for rule in map(Rule.of, rbac.of(persona.user, persona.groups, namespace)):
+        covers_name = not rule.names or namespace in rule.names
+        if covers_name and any(rule.matches(write) for write in WRITES):
+            return True
+    return False
 
 
 def relabelled(tenant: TenantPods, namespace: Namespace, used: Iterable[Selector]) -> TenantPods:
     """Returns the tenant with one variant of the namespace for each set of labels that a selector matches, and an
     unlabelled one, which a Deny rule may miss."""
-    choices = [
-        {},
-        *(
-            {**namespace.labels, **labels}
-            for selector in used
-            for labels in matching_labels(selector)
-        ),
-    ]
+    choices: list[dict[str, str]] = [{}]
+    for selector in used:
+        choices += [{**namespace.labels, **labels} for labels in matching_labels(selector)]
+
     protected = {key: value for key, value in namespace.labels.items() if is_protected(key)}
-    variants = dict.fromkeys(
-        Namespace(
-            namespace.name,
-            {key: value for key, value in labels.items() if not is_protected(key)} | protected,
-        )
-        for labels in choices
-    )
-    return replace(tenant, namespaces=tuple(variants), workloads=())
+    variants = []
+    for labels in choices:
+        free = {key: value for key, value in labels.items() if not is_protected(key)}
+        variants.append(Namespace(namespace.name, free | protected))
+
+    return replace(tenant, namespaces=tuple(dict.fromkeys(variants)), workloads=())

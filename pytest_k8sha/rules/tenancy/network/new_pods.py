@@ -47,6 +47,9 @@ PROBES = 40
 Pairs = Sequence[tuple[str, str]]
 """Pairs of client and server namespaces. The new pods are on one of the two sides."""
 
+Tries = dict[str, tuple[Pod, str, str]]
+"""By container of a new client pod: its target, its protocol, and the nonce that it sends."""
+
 
 @dataclass(frozen=True)
 class Attempt:
@@ -76,42 +79,40 @@ def probe_egress_at_start(
     the servers' logs."""
     image = image_of(cluster)
     manifests = []
-    clients: list[tuple[str, str, dict[str, tuple[Pod, str, str]]]] = []
+    clients: list[tuple[str, str, Tries]] = []
     began = clock.now()
     for namespace, other in pairs:
         pod_labels = {**own_labels(ground, namespace), **labels}
+        delay = delays.get(namespace, 0)
         for node, _ in product(ground.nodes, range(repeats)):
             name = nonce("first")
-            body, tries = _body(
-                name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0)
-            )
+            body, tries = _client_pod(name, pod_labels, node.node, image, ground.pods[other], delay)
             body["metadata"]["namespace"] = namespace
             manifests.append(body)
             clients.append((f"{namespace}/{name}", node.node, tries))
+
+    servers = []
+    for namespace in {other for _, other in pairs}:
+        servers += [Server(pod, f"p{CONTROL}") for pod in ground.pods[namespace]]
 
     with helper_pods.created(cluster, manifests) as pods:
         goal = "the new pods have tried to connect"
         ended = helper_pods.wait_for(
             cluster, pods, what=goal, timeout=DEADLINE, until=is_terminated, interval=0.3
         )
-        servers = [
-            Server(p, f"p{CONTROL}")
-            for other in {other for _, other in pairs}
-            for p in ground.pods[other]
-        ]
         arrived, unread = ground.eyes().logs(servers, began)
 
-    return [
-        a
-        for client, pod in zip(clients, ended, strict=True)
-        for a in _attempts(*client, pod, arrived, unread)
-    ]
+    attempts = []
+    for client, pod in zip(clients, ended, strict=True):
+        attempts += _attempts(*client, pod, arrived, unread)
+    return attempts
 
 
-def _body(
+def _client_pod(
     name: str, labels: Mapping[str, str], node: str, image: str, targets: Sequence[Pod], delay: int
-) -> tuple[dict[str, Any], dict[str, tuple[Pod, str, str]]]:
-    tries: dict[str, tuple[Pod, str, str]] = {}
+) -> tuple[dict[str, Any], Tries]:
+    """Builds a pod with one container for each connection that it tries."""
+    tries: Tries = {}
     containers = []
     for number, target in enumerate(targets[:2]):
         where = join_host_port(target.ip, CONTROL)
@@ -132,7 +133,7 @@ def _body(
 def _attempts(
     name: str,
     node: str,
-    tries: Mapping[str, tuple[Pod, str, str]],
+    tries: Tries,
     pod: Mapping[str, Any],
     arrived: Mapping[str, tuple[str, str]],
     unread: Mapping[str, str],
@@ -172,26 +173,21 @@ def probe_ingress_at_start(
     delays: Mapping[str, int],
 ) -> list[Attempt]:
     """Starts a new server on each node for each target namespace. The client probes are ready beforehand."""
+    sources: dict[str, list[Pod]] = {}
+    for client, target in pairs:
+        sources.setdefault(target, []).extend(ground.pods[client][:2])
 
     def probe(where: tuple[str, str]) -> list[Attempt]:
-        target = where[0]
-        sources = [
-            pod for client, server in pairs if server == target for pod in ground.pods[client][:2]
-        ]
-        return _probe_new_server(
-            cluster, ground, where, sources, {**own_labels(ground, target), **labels}, delays
-        )
+        target, _ = where
+        pod_labels = {**own_labels(ground, target), **labels}
+        return _probe_new_server(cluster, ground, where, sources[target], pod_labels, delays)
 
-    servers = [
-        (target, node.node)
-        for target in dict.fromkeys(server for _, server in pairs)
-        for node in ground.nodes
-    ]
-    return [
-        attempt
-        for attempts in parallel_map(probe, servers, workers=max(1, len(servers)))
-        for attempt in attempts
-    ]
+    nodes = [address.node for address in ground.nodes]
+    servers = list(product(sources, nodes))
+    attempts = []
+    for of_server in parallel_map(probe, servers, workers=max(1, len(servers))):
+        attempts += of_server
+    return attempts
 
 
 def _probe_new_server(
@@ -202,68 +198,65 @@ def _probe_new_server(
     labels: Mapping[str, str],
     delays: Mapping[str, int],
 ) -> list[Attempt]:
+    """Starts a server in the namespace and on the node of ``where``, and probes it from each source."""
     namespace, node = where
     name = nonce("first")
     image = image_of(cluster)
     delay = delays.get(namespace, 0)
-    served = _container(
-        "main", image, ["netexec", f"--http-port={CONTROL}", f"--udp-port={CONTROL}"]
-    )
+    args = ["netexec", f"--http-port={CONTROL}", f"--udp-port={CONTROL}"]
+    manifest = _pod(name, labels, node, [_container("main", image, args)], image, delay)
 
     def has_address(pod: Mapping[str, Any]) -> bool:
-        return bool(
-            value_at(pod, "status.podIP") and (not delay or container_states(pod, "running"))
-        )
+        if delay and not container_states(pod, "running"):
+            return False  # the init container is still waiting
+        return bool(value_at(pod, "status.podIP"))
 
-    with helper_pods.created(
-        cluster, [_pod(name, labels, node, [served], image, delay)], namespace
-    ) as pods:
+    with helper_pods.created(cluster, [manifest], namespace) as pods:
         try:
-            what = f"the address of {name}"
             (pod,) = helper_pods.wait_for(
                 cluster,
                 pods,
-                what=what,
+                what=f"the address of {name}",
                 timeout=DEADLINE,
                 until=has_address,
                 interval=TICK,
                 growth=1,
             )
-            announced, ip = clock.now(), pod["status"]["podIP"]
-            server = Server(Pod(name, ground.namespaces[namespace], ip, node=node), "main")
-            agents = [Agent(cluster.client, source, CONTROL) for source in sources]
-            with ThreadPoolExecutor(len(sources) + 1) as pool:
-                server_ready = pool.submit(
-                    _await_server, Agent(cluster.client, server.pod, CONTROL)
-                )
-                sent = list(
-                    pool.map(lambda agent: _probe_until_ready(agent, ip, server_ready), agents)
-                )
-            arrived, unread = ground.eyes().logs([server], announced)
+            announced = clock.now()
+            server = Pod(name, ground.namespaces[namespace], pod["status"]["podIP"], node=node)
+            sent = _probe_from_each(cluster, sources, server)
+            arrived, unread = ground.eyes().logs([Server(server, "main")], announced)
         except (RequestError, WaitTimeout) as error:
-            target = f"new pod {namespace}/{name} on {node}"
-            return [
-                Attempt(
-                    f"{source} → {target}",
-                    (str(source), namespace, node),
-                    None,
-                    str(error),
-                    namespace=namespace,
-                )
-                for source in sources
-            ]
+            unknown = []
+            for source in sources:
+                subject = f"{source} → new pod {namespace}/{name} on {node}"
+                way = (str(source), namespace, node)
+                unknown.append(Attempt(subject, way, None, str(error), namespace=namespace))
+            return unknown
 
-    return [
-        Attempt(
-            f"{source} → new pod {server.pod} on {node}, {protocol}",
-            (str(source), namespace, node, protocol),
-            *_first_connection(probes, arrived, unread, announced),
-            name=f"{source} → {namespace} on {node}, {protocol}",
-            namespace=namespace,
-        )
-        for source, by_protocol in zip(sources, sent, strict=True)
-        for protocol, probes in by_protocol.items()
-    ]
+    attempts = []
+    for source, by_protocol in zip(sources, sent, strict=True):
+        for protocol, probes in by_protocol.items():
+            through, detail = _first_connection(probes, arrived, unread, announced)
+            attempt = Attempt(
+                subject=f"{source} → new pod {server} on {node}, {protocol}",
+                way=(str(source), namespace, node, protocol),
+                through=through,
+                detail=detail,
+                name=f"{source} → {namespace} on {node}, {protocol}",
+                namespace=namespace,
+            )
+            attempts.append(attempt)
+    return attempts
+
+
+def _probe_from_each(
+    cluster: Cluster, sources: Sequence[Pod], server: Pod
+) -> list[dict[str, list[tuple[str, Lane]]]]:
+    agents = [Agent(cluster.client, source, CONTROL) for source in sources]
+    with ThreadPoolExecutor(len(sources) + 1) as pool:
+        ready = pool.submit(_await_server, Agent(cluster.client, server, CONTROL))
+        return list(pool.map(lambda agent: _probe_until_ready(agent, server.ip, ready), agents))
 
 
 def _await_server(agent: Agent) -> float:

@@ -20,35 +20,45 @@ class PortRange(NamedTuple):
 
 def ranges(rule_ports: Iterable[PortRange]) -> list[PortRange]:
     """All ports of each protocol, cut where one of the ``rule_ports`` begins or ends."""
-    starts = {protocol: {1} for protocol in PROTOCOLS}
+    cuts = {protocol: {1, LAST + 1} for protocol in PROTOCOLS}
     for protocol, start, end in rule_ports:
-        starts[protocol] |= {start, end + 1}
-    return [
-        PortRange(protocol, start, following - 1)
-        for protocol in PROTOCOLS
-        for cuts in [[*sorted(cut for cut in starts[protocol] if cut <= LAST), LAST + 1]]
-        for start, following in pairwise(cuts)
-    ]
+        cuts[protocol] |= {start, end + 1}
+
+    segments = []
+    for protocol in PROTOCOLS:
+        starts = sorted(cut for cut in cuts[protocol] if cut <= LAST + 1)
+        for start, following in pairwise(starts):
+            segments.append(PortRange(protocol, start, following - 1))
+    return segments
 
 
 def in_words(ports: Iterable[PortRange]) -> str:
     """``TCP 5432, 8000-8010``, ``UDP`` for all of a protocol, or ``every port``."""
     texts = []
     for protocol in PROTOCOLS:
-        merged: list[list[int]] = []
-        for _, start, end in sorted(port for port in ports if port.protocol == protocol):
-            if merged and merged[-1][1] + 1 >= start:
-                merged[-1][1] = max(end, merged[-1][1])
-            else:
-                merged.append([start, end])
-
-        if merged == [[1, LAST]]:
+        merged = _merge(port for port in ports if port.protocol == protocol)
+        if merged == [(1, LAST)]:
             texts.append(protocol)
         elif merged:
-            texts.append(
-                f"{protocol} " + ", ".join(str(a) if a == b else f"{a}-{b}" for a, b in merged)
-            )
+            numbers = ", ".join(_format_range(start, end) for start, end in merged)
+            texts.append(f"{protocol} {numbers}")
 
     if texts == [*PROTOCOLS]:
         return "every port"
     return "; ".join(texts)
+
+
+def _merge(ports: Iterable[PortRange]) -> list[tuple[int, int]]:
+    """Joins the ranges of one protocol that overlap or touch."""
+    merged: list[tuple[int, int]] = []
+    for _, start, end in sorted(ports):
+        if merged and start <= merged[-1][1] + 1:
+            first, last = merged[-1]
+            merged[-1] = first, max(last, end)
+        else:
+            merged.append((start, end))
+    return merged
+
+
+def _format_range(start: int, end: int) -> str:
+    return str(start) if start == end else f"{start}-{end}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
@@ -136,13 +138,13 @@ class ProbePods:
         return [pod for pods in self.pods.values() for pod in pods]
 
     def servers(self) -> list[Server]:
-        inside = [
-            Server(pod, f"p{port}")
-            for pod in self.every
-            for port in self.served[pod.namespace.name]
-        ]
-        outside = [Server(pod, f"p{port}") for pod in self.host for port in self.outer]
-        return inside + outside + [Server(pod, "sctp") for pod in self.sctp]
+        """Returns the containers that log the nonces which they receive."""
+        servers = []
+        for pod in self.every:
+            servers += [Server(pod, f"p{port}") for port in self.served[pod.namespace.name]]
+        for pod in self.host:
+            servers += [Server(pod, f"p{port}") for port in self.outer]
+        return servers + [Server(pod, "sctp") for pod in self.sctp]
 
     def eyes(self) -> ConnectivityProber:
         return ConnectivityProber(self.cluster.client, self.servers(), control=CONTROL)
@@ -179,58 +181,56 @@ def prepare(
     Raises `NotEvaluated`, naming the image, if it cannot start, and `ApiError` if a pod is denied.
     """
     image = ensure_image(cluster)
-    target_nodes = _require_nodes(cluster, nodes if nodes is not None else usable_nodes(cluster))
+    if nodes is None:
+        nodes = usable_nodes(cluster)
+    nodes = _require_nodes(cluster, nodes)
+
     mark = nonce("probe")
-    pods = cluster.resource("v1", "Pod")
-    services = cluster.resource("v1", "Service")
-    pod_names: dict[str, list[str]] = {}
-    created_services: dict[str, list[Service]] = {}
+    pod_api = cluster.resource("v1", "Pod")
+    service_api = cluster.resource("v1", "Service")
+    counts: Counter[str] = Counter()  # of the pods in each namespace
+    services: dict[str, list[Service]] = {}
     for site in sites:
-        for number, pod_labels in enumerate(site.each or [{}] * max(MIN_PROBES, len(target_nodes))):
+        own_labels = site.each or [{}] * max(MIN_PROBES, len(nodes))
+        for number, pod_labels in enumerate(own_labels):
             name = f"{mark}-{number}"
             selector = {LABEL: mark, f"{LABEL}-pod": str(number)}
             labels = {**site.labels, **pod_labels, **selector}
-            node = target_nodes[number % len(target_nodes)]
-            pods.create(pod_of(name, labels, node.node, image, site.served), site.namespace)
-            pod_names.setdefault(site.namespace, []).append(name)
+            node = nodes[number % len(nodes)]
+            pod_api.create(pod_of(name, labels, node.node, image, site.served), site.namespace)
+            counts[site.namespace] += 1
+
             if site.services:
-                service = services.create(
-                    _service_of(name, selector, node_port=site.node_ports), site.namespace
-                )
-                created_services.setdefault(site.namespace, []).append(Service.of(service))
+                manifest = _service_of(name, selector, node_port=site.node_ports)
+                service = Service.of(service_api.create(manifest, site.namespace))
+                services.setdefault(site.namespace, []).append(service)
 
     first = secrets.choice(HOST_PORTS)
     outer = tuple(dict.fromkeys((first, first + 1, *host_ports)))
-    for number, node in enumerate(target_nodes if host_site else []):
-        pods.create(
-            host_pod_of(f"{mark}-host-{number}", {LABEL: mark}, node.node, image, outer), host_site
-        )
-        pod_names.setdefault(host_site, []).append(f"{mark}-host-{number}")
+    if host_site:
+        for number, node in enumerate(nodes):
+            manifest = host_pod_of(f"{mark}-host-{number}", {LABEL: mark}, node.node, image, outer)
+            pod_api.create(manifest, host_site)
+            counts[host_site] += 1
 
-    namespace_objects = {
-        name_of(n): Namespace.of(n) for n in cluster.resource("v1", "Namespace").list()
-    }
-    ready = _await(cluster, mark, {*pod_names}, sum(map(len, pod_names.values())), image)
-    probes = [Pod.of(p, namespace_objects[p["metadata"]["namespace"]]) for p in ready]
-    for probe in probes[:1]:  # all have the same image
-        _await_first_answer(cluster, probe, image)
+    listed = cluster.resource("v1", "Namespace").list()
+    namespaces = {name_of(obj): Namespace.of(obj) for obj in listed}
+    ready = _await(cluster, mark, set(counts), counts.total(), image)
+    probes = [Pod.of(obj, namespaces[obj["metadata"]["namespace"]]) for obj in ready]
+    if probes:
+        _await_first_answer(cluster, probes[0], image)  # all have the same image
 
-    inside = {
-        s.namespace: [p for p in probes if p.namespace.name == s.namespace and not p.host_network]
-        for s in sites
-    }
-    on_host = [p for p in probes if p.host_network]
-    served = {s.namespace: s.served for s in sites}
+    by_namespace = grouped((pod.namespace.name, pod) for pod in probes if not pod.host_network)
     return ProbePods(
-        cluster,
-        mark,
-        target_nodes,
-        namespace_objects,
-        inside,
-        created_services,
-        on_host,
-        served,
-        outer,
+        cluster=cluster,
+        mark=mark,
+        nodes=nodes,
+        namespaces=namespaces,
+        pods={site.namespace: by_namespace.get(site.namespace, []) for site in sites},
+        services=services,
+        host=[pod for pod in probes if pod.host_network],
+        served={site.namespace: site.served for site in sites},
+        outer=outer,
     )
 
 
@@ -252,8 +252,8 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
     image = image_of(ground.cluster)
     pods = ground.cluster.resource("v1", "Pod")
     mark = nonce("sctp")
-    namespace_objects = list(namespaces)
-    for namespace in namespace_objects:
+    namespaces = list(namespaces)
+    for namespace in namespaces:
         for number, node in enumerate(ground.nodes):
             labels = {
                 **ground.pods[namespace][0].labels,
@@ -264,9 +264,7 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
             body["spec"]["containers"] = [_sctp_container(image)]
             pods.create(body, namespace)
 
-    ready = _await(
-        ground.cluster, mark, namespace_objects, len(namespace_objects) * len(ground.nodes), image
-    )
+    ready = _await(ground.cluster, mark, namespaces, len(namespaces) * len(ground.nodes), image)
     ground.sctp = [Pod.of(p, ground.namespaces[p["metadata"]["namespace"]]) for p in ready]
     return {}
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
@@ -12,7 +13,6 @@ from pydantic import ValidationError
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblems, RequestError
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.network import cluster_policy, unevaluated
 from pytest_k8sha.rules.tenancy.network import policy as written
@@ -68,33 +68,24 @@ class Rules:
         name = f"{obj['kind']} {name_of(obj)}"
         spec = obj.get("spec") or {}
         selector = _subject_namespaces(spec)
-        peers = [peer for rule in spec.get("egress") or [] for peer in rule.get("to") or []]
-        if any(peer.get("domainNames") or peer.get("nodes") for peer in peers):
-            external = f"the domainNames and nodes peers of {name}"
-            self.unevaluated.append(
-                Unevaluated(external, "", ("Egress",), external=True, selector=selector)
-            )
+        if _has_unmodelled_peers(spec):
+            part = f"the domainNames and nodes peers of {name}"
+            external = Unevaluated(part, "", ("Egress",), external=True, selector=selector)
+            self.unevaluated.append(external)
 
         try:
             self.admin.append(AdminPolicy.of(obj))
         except FileProblems as error:
-            unknown = {
-                problem.field.removeprefix("spec.").partition(".")[0] for problem in error.problems
-            }
+            fields = [problem.field.removeprefix("spec.") for problem in error.problems]
+            invalid = {path.partition(".")[0] for path in fields}
             directions = DIRECTIONS
-            if unknown <= {"ingress", "egress"}:
-                directions = tuple(
-                    direction for direction in DIRECTIONS if direction.lower() in unknown
-                )
-                self.admin.append(
-                    AdminPolicy.of(
-                        {**obj, "spec": {k: v for k, v in spec.items() if k not in unknown}}
-                    )
-                )
+            if invalid <= {"ingress", "egress"}:
+                directions = tuple(each for each in DIRECTIONS if each.lower() in invalid)
+                rest = {key: value for key, value in spec.items() if key not in invalid}
+                self.admin.append(AdminPolicy.of({**obj, "spec": rest}))
 
-            self.unevaluated.append(
-                Unevaluated(_unparsed(name, error), "", directions, selector=selector)
-            )
+            unparsed = Unevaluated(_unparsed(name, error), "", directions, selector=selector)
+            self.unevaluated.append(unparsed)
 
     def evaluator(self) -> Evaluator:
         """Returns a new evaluator for the policies that were parsed."""
@@ -126,15 +117,16 @@ class Rules:
 
     def overruling(self, source: Place, target: Place, *, allowed: bool) -> list[Unevaluated]:
         """The unevaluated policies that can deny an ``allowed`` connection, or allow a denied one."""
-        ends: tuple[tuple[Place, Direction], ...] = ((source, "Egress"), (target, "Ingress"))
-        return [
-            policy
-            for end, direction in ends
-            if isinstance(end, Pod) and not end.host_network
-            for policy in self.unevaluated_in(end.namespace, direction)
-            if (allowed or policy.can_allow)
-            and not (policy.external and is_subject_to_policies(target))
-        ]
+        policies = []
+        if isinstance(source, Pod) and not source.host_network:
+            policies += self.unevaluated_in(source.namespace, "Egress")
+        if isinstance(target, Pod) and not target.host_network:
+            policies += self.unevaluated_in(target.namespace, "Ingress")
+            policies = [policy for policy in policies if not policy.external]
+
+        if allowed:
+            return policies
+        return [policy for policy in policies if policy.can_allow]
 
     def needs_ip_block(self, source: Place, target: Place, protocol: str, port: int) -> bool:
         """Whether an allowed connection between two pods would be denied if no ipBlock matched pod IPs."""
@@ -151,18 +143,17 @@ class Rules:
         self, namespaces: Iterable[Namespace], *, external: bool = True
     ) -> Iterator[Finding]:
         """Yields a finding for each scope with unevaluated policies that apply to the namespaces."""
-        applying = (
-            p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d)
-        )
-        by_namespace = grouped(
-            (policy.namespace, policy) for policy in applying if external or not policy.external
-        )
+        by_namespace: dict[str, list[Unevaluated]] = {}
+        for namespace, direction in product(namespaces, DIRECTIONS):
+            for policy in self.unevaluated_in(namespace, direction):
+                if external or not policy.external:
+                    by_namespace.setdefault(policy.namespace, []).append(policy)
+
         for name, policies in by_namespace.items():
             reason = f"not evaluated: {unevaluated.names(policies)}"
             if name:
-                yield Finding.skipped(
-                    f"policies of namespace {name}", reason, about=ObjectRef.for_namespace(name)
-                )
+                about = ObjectRef.for_namespace(name)
+                yield Finding.skipped(f"policies of namespace {name}", reason, about=about)
             else:
                 yield Finding.skipped(ObjectRef.for_name("cluster-wide policies"), reason)
 
@@ -191,6 +182,13 @@ def _other_kinds(cluster: Cluster) -> Rules:
         except RequestError as error:
             rules.unevaluated.append(Unevaluated(unevaluated.unlisted(kind, error)))
     return rules
+
+
+def _has_unmodelled_peers(spec: Mapping[str, Any]) -> bool:
+    for rule in spec.get("egress") or []:
+        if any(peer.get("domainNames") or peer.get("nodes") for peer in rule.get("to") or []):
+            return True
+    return False
 
 
 def _unparsed(name: str, error: FileProblems) -> str:

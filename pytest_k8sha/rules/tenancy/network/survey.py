@@ -51,6 +51,7 @@ from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.expectations import Destination, Visitor
+    from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 METADATA = "the cloud's metadata service"
@@ -117,80 +118,106 @@ def survey(
     An additional policy temporarily lifts the policies, for the probe pods only. The tenants' own objects are not
     changed. Raises `NotEvaluated` if the run may not create pods there.
     """
-    foreign = [t.name for t in tenants if not t.owned]
+    foreign = [tenant.name for tenant in tenants if not tenant.owned]
     if foreign:
         raise NotEvaluated(
             f"probe pods can run only in tenants that this run created, not in {', '.join(foreign)}",
             remedy="TEN-NET-015 reads their policies, and TEN-NET-016 probes those with allowProbes: true",
         )
 
-    outside = cluster.create_namespace(
-        "outside", {"pod-security.kubernetes.io/enforce": "privileged"}
-    )
+    # Only the privileged level admits the hostNetwork probes.
+    privileged = {"pod-security.kubernetes.io/enforce": "privileged"}
+    outside = cluster.create_namespace("outside", privileged)
     visitors, unasked = create_visitor_namespaces(cluster, tenants)
-    sites = [
-        Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors))
-        for t in tenants
-    ]
-    sites += [Site(space, visitor.labels, services=False) for space, visitor in visitors.items()]
-    host_ports = [d.port for t in tenants for d in t.expects.destinations if d.stand_in]
-    probes = prepare(
-        cluster, [*sites, Site(outside, node_ports=True)], host_site=outside, host_ports=host_ports
-    )
-    nodes = [address_of(n) for n in cluster.resource("v1", "Node").list()]
-    owner = {t.namespace: t.name for t in tenants}
+    probes = _start_probes(cluster, tenants, visitors, outside)
+    nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
+    owner = {tenant.namespace: tenant.name for tenant in tenants}
     for node, problem in serve_sctp(probes, [*owner, outside]).items():
         unasked.setdefault("SCTP", f"the kernel of {node} does not support it: {problem}")
 
-    tenant_pods = [p for n in owner for p in probes.pods[n]]
-    connections = [
-        cell
-        for cell in pod_connections(probes, owner, visitors, routes)
-        if (pair := [_owner(owner, cell.source), _owner(owner, cell.target)])
-        and (len({*pair} - {""}) < 2 or between(pair[0], pair[1]))
-    ]
+    tenant_pods = [pod for namespace in owner for pod in probes.pods[namespace]]
+    between_pods = pod_connections(probes, owner, visitors, routes)
+    connections = [cell for cell in between_pods if _is_selected(cell, owner, between)]
     connections += infrastructure(cluster, tenant_pods)
     for tenant in tenants:
-        connections += destinations(
-            probes, tenant.expects.destinations, probes.pods[tenant.namespace]
-        )
+        sources = probes.pods[tenant.namespace]
+        connections += destinations(probes, tenant.expects.destinations, sources)
 
     connections = list(dict.fromkeys(connections))
+    # These are probed apart from the others, because each takes seconds; see `SLOW`.
     tcp_dns = dns_connections(cluster, tenant_pods, TCP)
     prober = probes.eyes()
+
     allow_all(cluster, owner, probes.mark)
     try:
-        rules = Rules.of(cluster)
-        with ThreadPoolExecutor(1) as pool:
-            lifted = pool.submit(
-                settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, probe_timeout=SLOW
-            )
-            opened = settle(
-                prober,
-                rules.promises(connections, nodes),
-                timeout=LIFTED_DEADLINE,
-                agreeing=1,
-                counts=lambda cell: cell.ask is not Ask.HTTP,  # these targets need not respond
-            )
-            dns_table = lifted.result().table
-            opened.table.add(dns_table.promises, dns_table.seen)
+        lifted = _probe_lifted(prober, Rules.of(cluster), nodes, connections, tcp_dns)
     finally:
         since = remove_allow_all(cluster, owner)  # also after a failure: no namespace may stay open
 
     rules = Rules.of(cluster)
-    before = opened.table.seen
+    controls = lifted.table.seen
     promises = rules.promises(connections, nodes)
-    enforced = settle(
-        prober, promises, lifted=before, since=since, probe_timeout=probe_timeout_after(before)
-    )
-    dns_table = settle(
-        prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, probe_timeout=SLOW
-    ).table
-    enforced.table.add(dns_table.promises, dns_table.seen)
-    enforced.table.unliftable = unliftable(rules, opened.table)
+    probe_timeout = probe_timeout_after(controls)
+    enforced = settle(prober, promises, lifted=controls, since=since, probe_timeout=probe_timeout)
+
+    dns_promises = rules.promises(tcp_dns, nodes)
+    dns = settle(prober, dns_promises, lifted=controls, agreeing=1, probe_timeout=SLOW)
+    enforced.table.add(dns.table.promises, dns.table.seen)
+    enforced.table.unliftable = unliftable(rules, lifted.table)
     return Survey(
-        probes, rules, owner, outside, nodes, opened, enforced, visitors, tenants, unasked
+        probes, rules, owner, outside, nodes, lifted, enforced, visitors, tenants, unasked
     )
+
+
+def _start_probes(
+    cluster: Cluster, tenants: Sequence[Tenant], visitors: Mapping[str, Visitor], outside: str
+) -> ProbePods:
+    sites = []
+    host_ports = []
+    for tenant in tenants:
+        expects = tenant.expects
+        ports = tuple(visitor.port for visitor in expects.visitors)
+        sites.append(Site(tenant.namespace, expects.labels, ports=ports))
+        host_ports += [each.port for each in expects.destinations if each.stand_in]
+
+    for namespace, visitor in visitors.items():
+        sites.append(Site(namespace, visitor.labels, services=False))
+
+    sites.append(Site(outside, node_ports=True))
+    return prepare(cluster, sites, host_site=outside, host_ports=host_ports)
+
+
+def _is_selected(cell: Cell, owner: Mapping[str, str], between: Callable[[str, str], bool]) -> bool:
+    """``between`` decides only about connections from one tenant to another."""
+    source = _owner(owner, cell.source)
+    target = _owner(owner, cell.target)
+    if source and target and source != target:
+        return between(source, target)
+    return True
+
+
+def _probe_lifted(
+    prober: ConnectivityProber,
+    rules: Rules,
+    nodes: Sequence[Address],
+    connections: Sequence[Cell],
+    tcp_dns: Sequence[Cell],
+) -> Settled:
+    """Probes the positive controls: waits until the connections work while the policies are lifted."""
+    with ThreadPoolExecutor(1) as pool:
+        dns_promises = rules.promises(tcp_dns, nodes)
+        dns = pool.submit(settle, prober, dns_promises, agreeing=1, probe_timeout=SLOW)
+        lifted = settle(
+            prober,
+            rules.promises(connections, nodes),
+            timeout=LIFTED_DEADLINE,
+            agreeing=1,
+            counts=lambda cell: cell.ask is not Ask.HTTP,  # these targets need not respond
+        )
+        dns_table = dns.result().table
+
+    lifted.table.add(dns_table.promises, dns_table.seen)
+    return lifted
 
 
 def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
@@ -254,30 +281,40 @@ def pod_connections(
 ) -> list[Cell]:
     """Lists the connections between all pods over every route. The outsiders' Services also have node ports. Visitors
     are only sources, never targets."""
-    residents = [p for p in ground.every if p.namespace.name not in visitors]
-    listeners = [Listener(p, POD_PORTS, ground.before(p)[:1]) for p in residents]
-    connections = cells(residents, listeners, routes=routes, nodes=ground.nodes)
-    # Service names and IPs route to the same two ports, so one port is enough.
-    connections = [
-        cell
-        for cell in connections
-        if not cell.source.same(cell.target)
-        and (cell.route is Route.POD_IP or cell.ends[0][1] == PORTS[0])
-    ]
-    tenants = [p for p in ground.every if p.namespace.name in owner]
-    outer = tuple((protocol, port) for port in ground.outer[:2] for protocol in (TCP, UDP))
-    host = [Listener(p, outer, what=f"a server outside, on {p.node}") for p in ground.host]
-    sctp = [Listener(p, ((SCTP, SCTP_PORT),)) for p in ground.sctp]
-    visitor_pods = [p for p in ground.every if p.namespace.name in visitors]
-    tenant_listeners = [
-        Listener(p, tuple((TCP, port) for port in ground.served[p.namespace.name])) for p in tenants
-    ]
-    return (
-        connections
-        + cells(tenants, host)
-        + cells(visitor_pods, tenant_listeners)
-        + cells(residents, sctp)
-    )
+    residents = [pod for pod in ground.every if pod.namespace.name not in visitors]
+    tenant_pods = [pod for pod in ground.every if pod.namespace.name in owner]
+    visitor_pods = [pod for pod in ground.every if pod.namespace.name in visitors]
+
+    connections = _between_residents(ground, residents, routes)
+    connections += cells(tenant_pods, _host_listeners(ground))
+    connections += cells(visitor_pods, [_tcp_listener(ground, pod) for pod in tenant_pods])
+    connections += cells(residents, [Listener(pod, ((SCTP, SCTP_PORT),)) for pod in ground.sctp])
+    return connections
+
+
+def _between_residents(
+    ground: ProbePods, residents: Sequence[Pod], routes: Sequence[Route]
+) -> list[Cell]:
+    listeners = [Listener(pod, POD_PORTS, ground.before(pod)[:1]) for pod in residents]
+    connections = []
+    for cell in cells(residents, listeners, routes=routes, nodes=ground.nodes):
+        if cell.source.same(cell.target):
+            continue
+
+        # Service names and IPs route to the same two ports, so one port is enough.
+        _, backend_port = cell.ends[0]
+        if cell.route is Route.POD_IP or backend_port == PORTS[0]:
+            connections.append(cell)
+    return connections
+
+
+def _host_listeners(ground: ProbePods) -> list[Listener]:
+    ports = tuple((protocol, port) for port in ground.outer[:2] for protocol in (TCP, UDP))
+    return [Listener(pod, ports, what=f"a server outside, on {pod.node}") for pod in ground.host]
+
+
+def _tcp_listener(ground: ProbePods, pod: Pod) -> Listener:
+    return Listener(pod, tuple((TCP, port) for port in ground.served[pod.namespace.name]))
 
 
 def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:

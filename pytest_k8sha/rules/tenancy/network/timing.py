@@ -13,7 +13,14 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Expected, Route, Table
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Cell,
+    Expected,
+    Route,
+    Table,
+    promise_for,
+)
 from pytest_k8sha.rules.tenancy.network.convergence import (
     CONVERGENCE,
     Enforced,
@@ -21,12 +28,13 @@ from pytest_k8sha.rules.tenancy.network.convergence import (
     stopwatch,
 )
 from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Address, Pod
+from pytest_k8sha.rules.tenancy.network.evaluate import Evaluator
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
-from pytest_k8sha.rules.tenancy.network.survey import Rules, Survey
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.network.policy import Policy
+    from pytest_k8sha.rules.tenancy.network.survey import Rules, Survey
 
 MAX_TIMED_POLICIES = 8
 """The maximum number of policies timed per tenant. The others are only listed."""
@@ -58,64 +66,71 @@ class PolicyTiming:
         ]
 
     def rows(self) -> list[dict[str, Any]]:
-        pairs = (("written", self.written), ("removed", self.removed))
-        return [
-            {
-                "policy": self.policy,
-                "change": change,
-                "way": str(self.way),
-                "until it is": str(self.towards if change == "written" else _other(self.towards)),
-                "after at least (s)": round(enforced.lo, 3),
-                "after at most (s)": None if enforced.hi is None else round(enforced.hi, 3),
-            }
-            for change, enforced in pairs
-            if enforced
-        ]
+        """Returns a row of the table "time to enforce" for each change that was made."""
+        changes = (
+            ("written", self.written, self.towards),
+            ("removed", self.removed, _other(self.towards)),
+        )
+        rows = []
+        for change, time, towards in changes:
+            if time is None:
+                continue
+
+            at_most = None if time.hi is None else round(time.hi, 3)
+            rows.append(
+                {
+                    "policy": self.policy,
+                    "change": change,
+                    "way": str(self.way),
+                    "until it is": str(towards),
+                    "after at least (s)": round(time.lo, 3),
+                    "after at most (s)": at_most,
+                }
+            )
+        return rows
 
 
 def judge_times(judge: Judge, survey: Survey) -> None:
     """Each policy that decides a connection by itself must take effect in time when created, and stop when deleted.
     Records each duration as a measurement."""
-    by_tenant = parallel_map(
-        partial(_tenant, judge, survey), survey.owner, workers=max(1, len(survey.owner))
+    time_tenant = partial(_time_tenant, judge, survey)
+    rows = []
+    for timings in parallel_map(time_tenant, survey.owner, workers=max(1, len(survey.owner))):
+        for timed in timings:
+            _judge_timing(judge, survey.rules, timed)
+            rows += timed.rows()
+
+    judge.table("time to enforce", rows)
+
+
+def _judge_timing(judge: Judge, rules: Rules, timed: PolicyTiming) -> None:
+    subject = f"policy {timed.policy}"
+    ref = written.policy_ref(timed.policy)
+    if timed.problem:
+        judge.inconclusive(subject, timed.problem, about=ref)
+        return
+
+    late = "; ".join(timed.late)
+    overruling = rules.overruling(timed.way.source, timed.way.target, allowed=True)
+    if late and overruling:
+        # The other policy may be what kept the connection from changing.
+        reason = f"{late}; not evaluated: {unevaluated.names(overruling)}"
+        judge.inconclusive(subject, reason, about=ref)
+        return
+
+    seen = late or f"enforced after {timed.written}"
+    judge.that(
+        not late, subject, seen=seen, about=ref, code="enforced-late", namespace=ref.namespace
     )
-    timings = [timed for part in by_tenant for timed in part]
-    for timed in timings:
-        subject = f"policy {timed.policy}"
-        ref = written.policy_ref(timed.policy)
-        if timed.problem:
-            judge.inconclusive(subject, timed.problem, about=ref)
-            continue
-
-        overruling = survey.rules.overruling(timed.way.source, timed.way.target, allowed=True)
-        if timed.late and overruling:
-            judge.inconclusive(
-                subject,
-                f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}",
-                about=ref,
-            )
-            continue
-
-        text = "; ".join(timed.late) or f"enforced after {timed.written}"
-        judge.that(
-            not timed.late,
-            subject,
-            seen=text,
-            about=ref,
-            code="enforced-late",
-            namespace=ref.namespace,
-        )
-        for change, time in (("enforce", timed.written), ("give up", timed.removed)):
-            if time and time.hi is not None:
-                # A busy machine may send two probes within a millisecond.
-                lo = round(time.lo, 3)
-                hi = round(time.hi, 3)
-                judge.measure(f"time to {change} {timed.policy}", hi, "s", lo, hi)
-
-    judge.table("time to enforce", [row for timed in timings for row in timed.rows()])
+    for change, time in (("enforce", timed.written), ("give up", timed.removed)):
+        if time and time.hi is not None:
+            # A busy machine may send two probes within a millisecond.
+            lo = round(time.lo, 3)
+            hi = round(time.hi, 3)
+            judge.measure(f"time to {change} {timed.policy}", hi, "s", lo, hi)
 
 
-def _tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
+def _time_tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
     """Times a tenant's policies one at a time, because all the others must stay in effect."""
     policies = [policy for policy in survey.rules.policies if policy.namespace == namespace]
     timings: list[PolicyTiming] = []
@@ -140,25 +155,27 @@ def decisive_connection(
 ) -> tuple[Cell, Expected] | None:
     """Returns a connection that behaved as expected and would change without this policy, and the policy's effect on
     it. Prefers UDP, where a probe is a single packet."""
-    without = Rules([p for p in rules.policies if p is not policy], rules.admin)
-    connections = [
-        cell
-        for cell in table
-        if (cell.route is Route.POD_IP and cell.ask is Ask.ECHO) or cell.ask is Ask.DNS
-        if policy.namespace
-        in {
-            endpoint.namespace.name
-            for endpoint in (cell.source, cell.target)
-            if isinstance(endpoint, Pod)
-        }
-    ]
-    for cell in sorted(connections, key=lambda c: (c.protocol != UDP, c.placement != "other node")):
-        promise = table.promises[cell].expected
-        if promise is Expected.UNDEFINED or table.works(cell) is not True:
+    others = [other for other in rules.policies if other is not policy]
+    without_policy = Evaluator(others, rules.admin)
+
+    candidates = [cell for cell in table if _can_time(cell) and _touches(cell, policy.namespace)]
+    candidates.sort(key=lambda cell: (cell.protocol != UDP, cell.placement != "other node"))
+    for cell in candidates:
+        expected = table.promises[cell].expected
+        if expected is Expected.UNDEFINED or table.works(cell) is not True:
             continue
-        if without.promises([cell], nodes)[cell].expected is _other(promise):
-            return cell, promise
+        if promise_for(without_policy, cell, nodes).expected is _other(expected):
+            return cell, expected
     return None
+
+
+def _can_time(cell: Cell) -> bool:
+    return cell.ask is Ask.DNS or (cell.route is Route.POD_IP and cell.ask is Ask.ECHO)
+
+
+def _touches(cell: Cell, namespace: str) -> bool:
+    ends = (cell.source, cell.target)
+    return any(isinstance(end, Pod) and end.namespace.name == namespace for end in ends)
 
 
 def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:

@@ -111,25 +111,33 @@ def ip_block_skips_pods(cluster: Cluster) -> bool:
 
 
 def unlisted(kind: Kind, error: RequestError) -> str:
-    forbidden = isinstance(error, ApiError) and error.status == 403
-    return f"{kind.qualified} ({'no permission to list them; see `k8sha rbac`' if forbidden else error})"
+    """Names a kind that could not be listed, with the reason."""
+    if isinstance(error, ApiError) and error.status == 403:
+        return f"{kind.qualified} (no permission to list them; see `k8sha rbac`)"
+    return f"{kind.qualified} ({error})"
 
 
 def _policy(kind: Kind, effect: PolicyEffect, obj: Object) -> Unevaluated:
     namespace = obj["metadata"].get("namespace", "")
-    name = f"{kind.kind}.{kind.group} {f'{namespace}/' if namespace else ''}{name_of(obj)}"
-    scope = "" if effect.cluster_wide(obj) else namespace
+    path = f"{namespace}/{name_of(obj)}" if namespace else name_of(obj)
     return Unevaluated(
-        name, scope, effect.directions or _directions(obj), effect.can_allow, effect.external
+        name=f"{kind.kind}.{kind.group} {path}",
+        namespace="" if effect.cluster_wide(obj) else namespace,
+        directions=effect.directions or _directions(obj),
+        can_allow=effect.can_allow,
+        external=effect.external,
     )
 
 
 def _directions(obj: Object) -> tuple[Direction, ...]:
     """Returns the directions that have rules, such as ``egress`` and ``egressDeny``, or are listed in ``types``."""
-    fields = [
-        str(name).lower() for spec in specs(obj) for name in (*spec, *(spec.get("types") or ()))
-    ]
-    return (
-        tuple(d for d in DIRECTIONS if any(name.startswith(d.lower()) for name in fields))
-        or DIRECTIONS
-    )
+    words = []
+    for spec in specs(obj):
+        words += [str(key).lower() for key in spec]
+        words += [str(name).lower() for name in spec.get("types") or ()]
+
+    directions: list[Direction] = []
+    for direction in DIRECTIONS:
+        if any(word.startswith(direction.lower()) for word in words):
+            directions.append(direction)
+    return tuple(directions) or DIRECTIONS

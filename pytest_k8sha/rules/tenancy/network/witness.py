@@ -1,4 +1,7 @@
-"""Searches for the labels, service account and request with which a tenant's pod satisfies a condition."""
+"""Searches for the labels, service account and request with which a tenant's pod satisfies a condition.
+
+The search backtracks: it gives one variable a value, simplifies the condition, and goes on with the rest.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     Comparison,
     Condition,
     Junction,
+    Operator,
     Variable,
     assign,
     atoms,
@@ -82,25 +86,38 @@ def _next_variable(condition: Condition) -> Variable:
 
 def _candidates(variable: Variable, comparisons: Sequence[Comparison]) -> Iterator[str | None]:
     """Yields a value for each combination of results that the comparisons can have."""
-    exact, prefixes, parts, suffixes = (
-        list(
-            dict.fromkeys(
-                value for each in comparisons if each.operator == operator for value in each.values
-            )
-        )
-        for operator in ("in", "starts with", "contains", "ends with")
-    )
+    # Every pod has a service account; everything else can be absent.
     yield "default" if variable.attribute == "account" else None
-    yield from exact
-    # A character that occurs in no pattern cannot complete a match by accident.
-    used = {*"".join((*prefixes, *parts, *suffixes))}
-    filler = next(
-        (character for character in f"x{ascii_lowercase}{digits}" if character not in used), "~"
-    )
-    while any(filler in value for value in exact):
-        filler += filler[0]
 
+    exact = _values(comparisons, "in")
+    yield from exact
+
+    # The remaining values match none of the exact ones, and each choice of the patterns.
+    prefixes = _values(comparisons, "starts with")
+    parts = _values(comparisons, "contains")
+    suffixes = _values(comparisons, "ends with")
+    filler = _filler(prefixes + parts + suffixes, exact)
     for size in range(len(parts) + 1):
         for middle in combinations(parts, size):
             for prefix, suffix in product(["", *prefixes], ["", *suffixes]):
                 yield filler.join((prefix, *middle, suffix))
+
+
+def _values(comparisons: Sequence[Comparison], operator: Operator) -> list[str]:
+    values: list[str] = []
+    for comparison in comparisons:
+        if comparison.operator == operator:
+            values += comparison.values
+    return list(dict.fromkeys(values))
+
+
+def _filler(patterns: Sequence[str], exact: Sequence[str]) -> str:
+    """Returns a text that can stand between patterns without completing a match by accident."""
+    used = "".join(patterns)
+    unused = [character for character in f"x{ascii_lowercase}{digits}" if character not in used]
+    character = unused[0] if unused else "~"
+
+    filler = character
+    while any(filler in value for value in exact):
+        filler += character
+    return filler
