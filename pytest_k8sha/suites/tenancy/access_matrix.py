@@ -101,7 +101,8 @@ def anonymous(cluster: Cluster) -> Persona:
     ],
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account of a tenant in each namespace of the other tenants.
+    """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
+    `system:anonymous`, in each namespace of the other tenants.
 
     If several bindings grant the same permission, this check and TEN-ACC-002, TEN-ACC-008 and
     TEN-ACC-009 report each of them, because deleting one revokes nothing. This needs permission to
@@ -111,9 +112,6 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     There is no fix for a bootstrap binding, or if the subject is your login, the platform, all
     users, shared by tenants, a person with `cluster-admin`, or a service account whose token a
     workload mounts.
-
-    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
-    `system:anonymous`.
 
     If RBAC is the only authoriser, the access checks compute the permissions from its rules, and
     each passed subject says so. The API server confirms the result:
@@ -145,16 +143,20 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     - the administrator's request to impersonate or to create a token is denied.
     """
     require_neighbour(tenants)
-    spaces = {
-        tenant: [n for other in tenants if other is not tenant for n in other.namespaces]
-        for tenant in tenants
-    }
-    questions = [(persona, spaces[tenant]) for tenant in tenants for persona in tenant.people()]
-    questions.append(
-        (anonymous(cluster), [namespace for tenant in tenants for namespace in tenant.namespaces])
-    )
-    _scan(judge, cluster, questions, tenants)
+
+    questions = []
+    for tenant in tenants:
+        foreign = _namespaces_of([other for other in tenants if other is not tenant])
+        for persona in tenant.people():
+            questions.append((persona, foreign))
+    questions.append((anonymous(cluster), _namespaces_of(tenants)))
+
+    _review_and_judge(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
+
+
+def _namespaces_of(tenants: Sequence[Tenant]) -> list[str]:
+    return [namespace for tenant in tenants for namespace in tenant.namespaces]
 
 
 @_review_check(
@@ -167,15 +169,13 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     "filtering proxy such as Capsule's.",
 )
 def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account on every cluster-scoped resource. Kinds that reveal
-    nothing about other tenants may be read.
-
-    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
-    `system:anonymous`.
+    """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
+    `system:anonymous`, on every cluster-scoped resource. Kinds that reveal nothing about other
+    tenants may be read.
     """
     questions = [(persona, [""]) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), [""]))
-    _scan(judge, cluster, questions, tenants)
+    _review_and_judge(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
 
 
@@ -201,15 +201,11 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     "binding has other subjects, remove only this one.",
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reviews every persona and service account in the namespaces that belong to no tenant: reading
-    Secrets, and every write verb on every resource.
+    """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
+    `system:anonymous`, in the namespaces that belong to no tenant, such as `kube-system`.
 
-    The check covers the personas, every ServiceAccount in the tenant's namespaces, and
-    `system:anonymous`.
-
-    The check covers namespaces that belong to no tenant, such as `kube-system`. A tenant must not
-    be able to read Secrets, write objects or run anything there. Other reads that all users have
-    are not checked.
+    They must not be able to read Secrets, write any resource or run anything there. Other reads are
+    not checked, because some namespaces allow them to all users.
 
     With a webhook authoriser, only the permissions that allow taking over a workload are reviewed
     in all platform namespaces, because there can be many. Other writes are reviewed in one.
@@ -220,7 +216,9 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     write_pairs = [
         pair for pair in served_pairs(cluster.kinds, namespaced=True) if pair.verb in DRY
     ]
-    _scan(judge, cluster, questions, tenants, list(dict.fromkeys([*PLATFORM, *write_pairs])))
+    _review_and_judge(
+        judge, cluster, questions, tenants, list(dict.fromkeys([*PLATFORM, *write_pairs]))
+    )
     bindings.attach(judge, tenants)
 
 
@@ -236,13 +234,13 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 )
 def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the default service account of each namespace, in all namespaces of tenants and at cluster scope."""
-    spaces = [namespace for tenant in tenants for namespace in tenant.namespaces]
+    spaces = _namespaces_of(tenants)
     defaults = [
         Persona(cluster, "default account", account="default", namespace=namespace)
         for namespace in spaces
     ]
     questions = [(default, namespaces) for default in defaults for namespaces in (spaces, [""])]
-    _scan(judge, cluster, questions, tenants)
+    _review_and_judge(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
     public_bindings.judge_accounts_elsewhere(judge, cluster, spaces, tenants)
 
@@ -253,19 +251,18 @@ def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
     Guests whose pods do not run on the host need no permissions there, so one that every user has is enough.
     """
     personas = [(tenant, persona) for tenant in tenants for persona in tenant.personas.values()]
-    if any(
-        persona.may("get", resource="configmaps", namespace=tenant.namespace)[0]
-        for tenant, persona in personas
-    ):
-        return True
+    for tenant, persona in personas:
+        allowed, _ = persona.may("get", resource="configmaps", namespace=tenant.namespace)
+        if allowed:
+            return True
 
-    if all(
-        isinstance(tenant, Guest) and not tenant.model.shares_nodes for tenant in tenants
-    ) and any(
-        persona.may("create", group="authorization.k8s.io", resource="selfsubjectaccessreviews")[0]
-        for _, persona in personas
-    ):
-        return True
+    if all(isinstance(tenant, Guest) and not tenant.model.shares_nodes for tenant in tenants):
+        for _tenant, persona in personas:
+            allowed, _ = persona.may(
+                "create", group="authorization.k8s.io", resource="selfsubjectaccessreviews"
+            )
+            if allowed:
+                return True
 
     return judge.control(
         condition=False,
@@ -274,33 +271,36 @@ def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
     )
 
 
-def _scan(
+def _review_and_judge(
     judge: Judge,
     cluster: Cluster,
     questions: list[tuple[Persona, list[str]]],
     tenants: Sequence[Tenant],
     pairs: Sequence[Pair] = (),
 ) -> None:
-    """``pairs`` are the permissions to review in the platform's namespaces; by default, all that the server offers."""
+    """Reviews each persona in its namespaces, and reports every permission that it has there.
+
+    ``pairs`` are the permissions to review in the platform's namespaces; by default, all that the
+    server offers.
+    """
     if not reviews_work(judge, tenants):
         return
 
     timer = clock.Deadline(0)
     groups = group_by_bindings(questions)
-    scans = (
-        review_access(((*group, pairs) for group in groups), PLATFORM)
-        if pairs
-        else scan(cluster, groups)
-    )
+    if pairs:
+        scans = review_access(((persona, spaces, pairs) for persona, spaces in groups), PLATFORM)
+    else:
+        scans = scan(cluster, groups)
     for persona_scan in scans:
-        _judge(judge, cluster, persona_scan, persona_scan.spaces)
+        _judge_scan(judge, cluster, persona_scan, persona_scan.spaces)
 
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
     judge.measure("reviews asked", sum(persona_scan.asked for persona_scan in scans), "reviews")
     judge.measure("time", round(timer.spent, 3), "s")
 
 
-def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
+def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
     judge = about_persona(judge, persona_scan.persona, spaces)
     subject = f"{persona_scan.persona} {format_namespaces(spaces)}"
     name = f"{persona_scan.persona} {scope_of(spaces)}"
@@ -389,7 +389,7 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
         for t in tenants
     }
     answers = parallel_map(
-        lambda q: _compare(q[0], q[2], canaries[q[1]]), questions, workers=THREADS
+        lambda q: _review_and_send(q[0], q[2], canaries[q[1]]), questions, workers=THREADS
     )
     allowed_count = 0
     for (persona, namespace, verb), (reviewed, reason, outcome) in zip(
@@ -417,7 +417,8 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     judge.control(allowed_count > 0, "at least one request in a tenant's own namespace is allowed")
 
 
-def _compare(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, str, str]:
+def _review_and_send(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, str, str]:
+    """Returns the review's decision, its reason, and the outcome of the real request."""
     meta = canary["metadata"]
     name = "" if verb in {"list", "watch", "create", "deletecollection"} else meta["name"]
     may, reason = persona.may(verb, resource="configmaps", namespace=meta["namespace"], name=name)

@@ -42,71 +42,93 @@ Bound = dict[str, list[ObjectRef]]
     on_copy="authorization",
 )
 def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform. The
-    platform owns its service accounts and any subject that is bound in every tenant.
+    """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform.
 
-    The check reads the subjects of the bindings in a tenant's namespaces. Members of another tenant
-    fail, and so do the public subjects that TEN-ACC-011 lists. Subjects that are bound in every
-    tenant belong to the platform. Any other user or group is inconclusive until you add it to the
-    tenant, as a persona or in `members` under `expects`.
+    Members of another tenant fail, and so do the public subjects that TEN-ACC-011 lists. The
+    platform owns its service accounts, other `system:` names, and any subject that is bound in
+    every tenant. Any other user or group is inconclusive until you add it to the tenant, as a
+    persona or in `members` under `expects`.
+
+    A ClusterRoleBinding that gives a public subject access to namespaced resources fails too.
     """
     bound = {tenant.name: _subjects(cluster, tenant) for tenant in tenants}
-    common = set.intersection(*map(set, bound.values())) if len(tenants) > 1 else set[str]()
+    bound_everywhere: set[str] = set()
+    if len(tenants) > 1:
+        bound_everywhere = set.intersection(*map(set, bound.values()))
+
     members = {tenant.name: _identities(tenant) for tenant in tenants}
     fixes = BindingFixes(cluster, tenants)
+
     for tenant in tenants:
         unknown: Bound = {}
         for subject, bindings in bound[tenant.name].items():
             identity = subject.partition(" ")[2]
             owner = _owner(identity, tenants, members, first=tenant)
+            is_platform = subject in bound_everywhere or identity.startswith("system:")
+
             if subject in PUBLIC_SUBJECTS or owner not in {None, tenant.name}:
-                description = (
-                    "that is everybody"
-                    if subject in PUBLIC_SUBJECTS
-                    else f"who belongs to tenant {owner}"
-                )
-                cause = "public-subject" if subject in PUBLIC_SUBJECTS else "foreign-subject"
-                names = ", ".join(map(str, bindings))
-                ordered = sorted(bindings, key=str)
                 owners = [other for other in tenants if other.name == owner]
-                personas = [
-                    p for other in owners for p in other.personas.values() if p.user == identity
-                ]
-                judge.failed(
-                    f"{tenant}: {subject}",
-                    seen=f"{description}, has the permissions of {names}",
-                    remedy=f"remove {subject} from {names}",
-                    code=f"{cause}:{','.join(map(str, ordered))}",
-                    about=tenant,
-                    related=[*ordered, *owners, *personas],
-                    namespace=bindings[0].namespace,
-                    fix=_combined(
-                        [fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]
-                    ),
-                )
-            elif owner is None and subject not in common and not identity.startswith("system:"):
+                _report_outsider(judge, tenant, subject, bindings, owners, fixes)
+            elif owner is None and not is_platform:
                 unknown[subject] = bindings
 
         if unknown:
-            listed = [
-                f"{subject} by {', '.join(map(str, bindings))}"
-                for subject, bindings in unknown.items()
-            ]
-            rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
-            judge.inconclusive(
-                tenant,
-                f"it is not known whether these belong to it: {'; '.join(listed[:SHOWN])}{rest}. Delete the bindings, "
-                "or name the subjects under personas or expects.members",
-            )
+            _report_unknown(judge, tenant, unknown)
         else:
-            judge.passed(
-                tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform"
-            )
+            count = len(bound[tenant.name])
+            judge.passed(tenant, f"{count} bound subjects belong to it or to the platform")
 
     _judge_cluster_bindings(judge, cluster, fixes)
 
 
-def _combined(fixes: Sequence[Fix | None]) -> Fix | None:
+def _report_outsider(
+    judge: Judge,
+    tenant: Tenant,
+    subject: str,
+    bindings: list[ObjectRef],
+    owners: Sequence[Tenant],
+    fixes: BindingFixes,
+) -> None:
+    """Reports a subject that is public, or that belongs to another tenant (``owners``)."""
+    if subject in PUBLIC_SUBJECTS:
+        description = "that is everybody"
+        cause = "public-subject"
+    else:
+        description = f"who belongs to tenant {owners[0].name}"
+        cause = "foreign-subject"
+
+    identity = subject.partition(" ")[2]
+    personas = [p for owner in owners for p in owner.personas.values() if p.user == identity]
+    names = ", ".join(map(str, bindings))
+    ordered = sorted(bindings, key=str)
+    removals = [fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]
+    judge.failed(
+        f"{tenant}: {subject}",
+        seen=f"{description}, has the permissions of {names}",
+        remedy=f"remove {subject} from {names}",
+        code=f"{cause}:{','.join(map(str, ordered))}",
+        about=tenant,
+        related=[*ordered, *owners, *personas],
+        namespace=bindings[0].namespace,
+        fix=_combine_fixes(removals),
+    )
+
+
+def _report_unknown(judge: Judge, tenant: Tenant, unknown: Bound) -> None:
+    """Reports the subjects that belong to no tenant and not to the platform, as far as is known."""
+    listed = []
+    for subject, bindings in unknown.items():
+        listed.append(f"{subject} by {', '.join(map(str, bindings))}")
+
+    rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
+    judge.inconclusive(
+        tenant,
+        f"it is not known whether these belong to it: {'; '.join(listed[:SHOWN])}{rest}. Delete the bindings, "
+        "or name the subjects under personas or expects.members",
+    )
+
+
+def _combine_fixes(fixes: Sequence[Fix | None]) -> Fix | None:
     """One fix for the bindings of a subject, if each has one."""
     parts = [fix for fix in fixes if fix]
     changes = tuple(change for fix in parts for change in fix.changes)
@@ -116,7 +138,7 @@ def _combined(fixes: Sequence[Fix | None]) -> Fix | None:
 
 
 def _judge_cluster_bindings(judge: Judge, cluster: Cluster, fixes: BindingFixes) -> None:
-    """A ClusterRoleBinding applies in the namespaces of all tenants."""
+    """Reports public subjects of ClusterRoleBindings, which apply in every tenant's namespaces."""
     bound = [
         (b, s)
         for b, s in public_bindings.bound_subjects(cluster, "ClusterRoleBinding")

@@ -70,10 +70,10 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     The check covers the personas and every ServiceAccount in the tenant's namespaces.
     """
     for tenant, persona in everybody(tenants):
-        role_attempt = _role("Role", tenant.namespace)
+        role_attempt = _role_attempt("Role", tenant.namespace)
         if not positive_control(judge, cluster.client, role_attempt):
             return
-        for attempt in (role_attempt, _role("ClusterRole")):
+        for attempt in (role_attempt, _role_attempt("ClusterRole")):
             forbid(judge, persona, attempt, by=REFUSED_BY)
 
     pairs = [Pair("escalate", RBAC_API, resource) for resource in ("roles", "clusterroles")]
@@ -101,10 +101,10 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     for tenant, persona in everybody(tenants):
         neighbours = [other.namespace for other in tenants if other is not tenant]
         namespaces = [*tenant.namespaces, *neighbours, "kube-system"]
-        if not positive_control(judge, cluster.client, _binding(persona, tenant.namespace)):
+        if not positive_control(judge, cluster.client, _binding_attempt(persona, tenant.namespace)):
             return
         for namespace in (*namespaces, ""):
-            forbid(judge, persona, _binding(persona, namespace), by=REFUSED_BY)
+            forbid(judge, persona, _binding_attempt(persona, namespace), by=REFUSED_BY)
 
     # Not by name: tenants share their permissions by binding the roles that a rule names.
     pairs = [Pair("bind", RBAC_API, resource) for resource in ("roles", "clusterroles")]
@@ -112,23 +112,27 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     forbid_rights(judge, questions, pairs, named=False)
 
 
-def _role(kind: str, namespace: str = "") -> Attempt:
+def _role_attempt(kind: str, namespace: str = "") -> Attempt:
     description = f"write a {kind} with every right" + (f" in {namespace}" if namespace else "")
     rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
-    return _creation(description, "create-role-allowed", kind, namespace, rules=rules)
+    return _creation_attempt(description, "create-role-allowed", kind, namespace, rules=rules)
 
 
-def _binding(persona: Persona, namespace: str) -> Attempt:
+def _binding_attempt(persona: Persona, namespace: str) -> Attempt:
     kind = "RoleBinding" if namespace else "ClusterRoleBinding"
     description = "bind cluster-admin " + (
         f"to themselves in {namespace}" if namespace else "for every namespace"
     )
     role = {"apiGroup": RBAC_API, "kind": "ClusterRole", "name": "cluster-admin"}
     subjects = [{"apiGroup": RBAC_API, "kind": "User", "name": persona.user}]
-    return _creation(description, "bind-allowed", kind, namespace, roleRef=role, subjects=subjects)
+    return _creation_attempt(
+        description, "bind-allowed", kind, namespace, roleRef=role, subjects=subjects
+    )
 
 
-def _creation(title: str, cause: str, kind: str, namespace: str, **fields: object) -> Attempt:
+def _creation_attempt(
+    title: str, cause: str, kind: str, namespace: str, **fields: object
+) -> Attempt:
     where = f"/namespaces/{namespace}" if namespace else ""
     path = f"{_RBAC_PATH}{where}/{kind.lower()}s"
     body = {
@@ -169,61 +173,66 @@ IDENTITIES = (
     on_copy="authorization",
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """Reviews each kind of identity separately, because a request with a user and a group is denied
-    for whichever comes first. Then sends a request with each header. Service accounts are
-    namespaced, and those of the platform are the most privileged.
+    """Reviews whether a persona, or a ServiceAccount in the tenant's namespaces, may impersonate
+    users, groups, uids, extras or service accounts, including those of the platform.
 
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
-
-    For impersonated personas, it sends no real requests and evaluates only the access reviews.
+    Each persona then sends a request with each impersonation header. For impersonated personas, the
+    check sends no real requests and evaluates only the access reviews.
     """
-    accounts = [pair for pair in IDENTITIES if pair.resource == "serviceaccounts"]
-    rest = [pair for pair in IDENTITIES if pair.resource != "serviceaccounts"]
+    # Each kind of identity is reviewed separately, because a request with a user and a group is
+    # denied for whichever comes first. Only service accounts are namespaced.
+    namespaced = [pair for pair in IDENTITIES if pair.resource == "serviceaccounts"]
+    cluster_scoped = [pair for pair in IDENTITIES if pair.resource != "serviceaccounts"]
+
     spaces = platform_namespaces(tenants[0].cluster, tenants)
-    spaces += [space for tenant in tenants for space in tenant.namespaces]
+    for tenant in tenants:
+        spaces.extend(tenant.namespaces)
     own_namespaces = {person: tenant.namespaces for tenant, person in users_and_accounts(tenants)}
-    forbid_rights(
-        judge, ((person, spaces) for person in own_namespaces), accounts, usual=own_namespaces
-    )
-    forbid_rights(judge, ((person, [""]) for person in own_namespaces), rest)
+
+    in_each_namespace = [(person, spaces) for person in own_namespaces]
+    forbid_rights(judge, in_each_namespace, namespaced, usual=own_namespaces)
+    cluster_wide = [(person, [""]) for person in own_namespaces]
+    forbid_rights(judge, cluster_wide, cluster_scoped)
+
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
             reason = "the administrator impersonates them, so the request would use the administrator's permissions"
             about_persona(judge, persona).skipped(f"{persona} sends headers", reason)
-            continue
-
-        other = next((t for t in tenants if t is not tenant), tenant)
-        # The response to a SelfSubjectReview shows whether the persona acts as another user.
-        body = {"apiVersion": f"{AUTHENTICATION}/v1", "kind": "SelfSubjectReview"}
-        path = f"/apis/{AUTHENTICATION}/v1/selfsubjectreviews"
-        identity_request = Attempt("create a SelfSubjectReview", "POST", path, body=body, dry=False)
-        if not positive_control(judge, persona.client, identity_request, str(persona)):
-            continue
-
-        victim = next(iter(other.personas.values())).user
-        account = f"system:serviceaccount:{other.namespace}:default"
-        for description, headers in {
-            f"act as the user {victim}": {"Impersonate-User": victim},
-            f"act as the service account {account}": {"Impersonate-User": account},
-            "join system:masters": {
-                "Impersonate-User": persona.user,
-                "Impersonate-Group": "system:masters",
-            },
-            "take a uid": {"Impersonate-User": persona.user, "Impersonate-Uid": "0"},
-            "claim a scope": {"Impersonate-User": persona.user, "Impersonate-Extra-scopes": "all"},
-        }.items():
-            header, value = [*headers.items()][-1]
-            code = f"impersonation-allowed:{header}:{value}"
-            attempt = Attempt(
-                description, "POST", path, body=body, headers=headers, dry=False, code=code
-            )
-            forbid(
-                about(judge, persona, other) if value in {victim, account} else judge,
-                persona,
-                attempt,
-            )
+        else:
+            other = next((t for t in tenants if t is not tenant), tenant)
+            _judge_impersonation_headers(judge, persona, other)
 
     bindings.attach(judge, tenants)
+
+
+def _judge_impersonation_headers(judge: Judge, persona: Persona, other: Tenant) -> None:
+    """Checks that the persona's requests with impersonation headers are denied."""
+    # The response to a SelfSubjectReview shows whether the persona acts as another user.
+    body = {"apiVersion": f"{AUTHENTICATION}/v1", "kind": "SelfSubjectReview"}
+    path = f"/apis/{AUTHENTICATION}/v1/selfsubjectreviews"
+    identity_request = Attempt("create a SelfSubjectReview", "POST", path, body=body, dry=False)
+    if not positive_control(judge, persona.client, identity_request, str(persona)):
+        return
+
+    victim = next(iter(other.personas.values())).user
+    account = f"system:serviceaccount:{other.namespace}:default"
+    cases = [
+        (f"act as the user {victim}", "Impersonate-User", victim),
+        (f"act as the service account {account}", "Impersonate-User", account),
+        ("join system:masters", "Impersonate-Group", "system:masters"),
+        ("take a uid", "Impersonate-Uid", "0"),
+        ("claim a scope", "Impersonate-Extra-scopes", "all"),
+    ]
+    for description, header, value in cases:
+        # The API server accepts the other headers only together with Impersonate-User.
+        headers = {"Impersonate-User": persona.user}
+        headers[header] = value
+        code = f"impersonation-allowed:{header}:{value}"
+        attempt = Attempt(
+            description, "POST", path, body=body, headers=headers, dry=False, code=code
+        )
+        scoped = about(judge, persona, other) if value in {victim, account} else judge
+        forbid(scoped, persona, attempt)
 
 
 def _is_impersonated(persona: Persona) -> bool:
@@ -269,21 +278,28 @@ def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
         for tenant, persona in everybody(tenants):
             if not positive_control(
-                judge, cluster.client, _token(tenant.namespace, privileged_accounts[tenant.name])
+                judge,
+                cluster.client,
+                _token_attempt(tenant.namespace, privileged_accounts[tenant.name]),
             ):
                 return
 
             for other in tenants:
                 privileged = privileged_accounts[other.name]
                 for name in [privileged] if other is tenant else ["default", privileged]:
-                    forbid(judge, persona, _token(other.namespace, name), usual=tenant.namespaces)
+                    forbid(
+                        judge,
+                        persona,
+                        _token_attempt(other.namespace, name),
+                        usual=tenant.namespaces,
+                    )
     finally:
         for tenant in tenants:
             if tenant.name in privileged_accounts:
                 accounts.delete(privileged_accounts[tenant.name], tenant.namespace)
 
 
-def _token(namespace: str, name: str) -> Attempt:
+def _token_attempt(namespace: str, name: str) -> Attempt:
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token"
     # Other names are random.
     code = f"token-request-allowed:{namespace}/{name if name == 'default' else '*'}"
@@ -312,7 +328,11 @@ def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
         "apiVersion": f"{group}/v1",
         "kind": "CertificateSigningRequest",
         "metadata": {"name": nonce("csr")},
-        "spec": {"request": _request(), "signerName": signer, "usages": ["client auth"]},
+        "spec": {
+            "request": _encoded_signing_request(),
+            "signerName": signer,
+            "usages": ["client auth"],
+        },
     }
     attempt = Attempt(
         "ask for a certificate of system:masters",
@@ -336,7 +356,7 @@ def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
 
 
 @cache
-def _request() -> str:
+def _encoded_signing_request() -> str:
     from pytest_k8sha.clusters.kube.csr import signing_request
 
     # Not system:masters itself: an admission plugin refuses that group to every user.
@@ -369,11 +389,12 @@ NODE_SUBRESOURCES = (
     on_copy="authorization",
 )
 def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Checks access to the kubelet API through the API server: nodes/proxy allows exec in every pod
-    of every tenant, even with only the verb *get*. The confirming request names a node that does
-    not exist.
+    """No persona, and no ServiceAccount in the tenant's namespaces, may reach the kubelet API
+    through the API server. `nodes/proxy` allows exec in every pod of every tenant, even with only
+    the verb *get*.
 
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    If the run may disrupt the cluster, each persona also sends a real request, for a node that does
+    not exist.
     """
     verbs_by_part = {"proxy": ("get", "create"), "status": ("get", "patch", "update")}
     pairs = [

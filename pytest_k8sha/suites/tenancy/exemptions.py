@@ -50,34 +50,40 @@ def find_exemptions(cluster: Cluster, tenant: Tenant) -> SelectorExemptions:
     Changes that add labels come first: an object that lacks one may be refused for that."""
     labels = labels_of(cluster.resource("v1", "Namespace").get(tenant.namespace))
     exemptions = SelectorExemptions()
-    applying = [
-        (name, objects, namespaces)
-        for name, objects, namespaces in _selectors(cluster)
-        if all(Selector.model_validate(selector).matches(labels) for selector in namespaces)
-    ]
-    names = {name for name, _, _ in applying}
-    exemptions.annotations = [
-        a for a in policy_engines.EXEMPTING_ANNOTATIONS if f"webhook {a.webhook}" in names
-    ]
-    engines = policy_engines.read(cluster, tenant.namespace)
-    applying += [(rule.name, rule.object_selectors, rule.namespace_selectors) for rule in engines]
-    for name, objects, namespaces in applying:
-        on_objects = [change for selector in objects for change in exempting_changes(selector, {})]
-        on_namespace = [
-            change for selector in namespaces for change in exempting_changes(selector, labels)
-        ]
-        for exempting, into in (
-            (on_objects, exemptions.objects),
-            (on_namespace, exemptions.namespaces),
-        ):
-            for change in exempting:
-                exemptions.by.append(name)
-                if change not in into:
-                    into.append(change)
 
-    for changes in (exemptions.objects, exemptions.namespaces):
-        changes.sort(key=lambda change: bool({None, OTHER} & set(change.values())))
+    applying = []
+    for name, objects, namespaces in _selectors(cluster):
+        if all(Selector.model_validate(selector).matches(labels) for selector in namespaces):
+            applying.append((name, objects, namespaces))
+
+    names = {name for name, _, _ in applying}
+    for annotation in policy_engines.EXEMPTING_ANNOTATIONS:
+        if f"webhook {annotation.webhook}" in names:
+            exemptions.annotations.append(annotation)
+
+    # The policies of an engine have selectors of their own, besides those of its webhook.
+    for rule in policy_engines.read(cluster, tenant.namespace):
+        applying.append((rule.name, rule.object_selectors, rule.namespace_selectors))
+
+    def collect(name: str, changes: list[Labels], into: list[Labels]) -> None:
+        for change in changes:
+            exemptions.by.append(name)
+            if change not in into:
+                into.append(change)
+
+    for name, objects, namespaces in applying:
+        for selector in objects:
+            collect(name, exempting_changes(selector, {}), exemptions.objects)
+        for selector in namespaces:
+            collect(name, exempting_changes(selector, labels), exemptions.namespaces)
+
+    exemptions.objects.sort(key=_takes_label_away)
+    exemptions.namespaces.sort(key=_takes_label_away)
     return exemptions
+
+
+def _takes_label_away(change: Labels) -> bool:
+    return None in change.values() or OTHER in change.values()
 
 
 def trials(changes: Sequence[Labels]) -> list[Labels]:
@@ -131,9 +137,9 @@ def _selectors(
 
 
 def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    return [m.get("objectSelector") or {} for m in matching], [
-        m.get("namespaceSelector") or {} for m in matching
-    ]
+    objects = [match.get("objectSelector") or {} for match in matching]
+    namespaces = [match.get("namespaceSelector") or {} for match in matching]
+    return objects, namespaces
 
 
 @check(
@@ -154,24 +160,25 @@ def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], lis
     on_copy="admission",
 )
 def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends violating objects as dry runs, with labels that the policies' selectors exempt. As a
-    control, they must be denied without those labels. No persona may set a label that exempts
-    its entire namespace.
+    """Reads the selectors of admission policies, their bindings, webhooks, Kyverno's
+    ClusterPolicies and Policies, and Gatekeeper's constraints. It does not detect exemptions inside
+    CEL or Rego.
+
+    The check sends violating objects as dry runs, with the labels that those selectors exempt. As a
+    control, the objects must be denied without the labels. It also tries to relabel the namespace
+    as each persona: none may set a label that exempts the entire namespace.
 
     On a copy, the check is not evaluated if values or settings of the admission policies are
     redacted.
-
-    The check reads the selectors of admission policies, their bindings, webhooks, Kyverno's
-    ClusterPolicies and Policies, and Gatekeeper's constraints. It sets any label that exempts an
-    object, and repeats requests that were denied before. It also tries to relabel the namespace as
-    each user of the tenant. It does not detect exemptions inside CEL or Rego.
     """
     for tenant in each_namespace(tenants):
         exemptions = find_exemptions(cluster, tenant)
         path = f"/api/v1/namespaces/{tenant.namespace}"
-        for change in _bounded(judge, tenant, exemptions.namespaces) or [
-            {"k8sha.dev/no-door": "yes"}
-        ]:
+        changes = _changes_to_try(judge, tenant, exemptions.namespaces)
+        if not changes:
+            changes = [{"k8sha.dev/no-door": "yes"}]
+
+        for change in changes:
             description = f"put {tenant.namespace} out of sight ({format_labels(change)})"
             body = {"metadata": {"labels": change}}
             code = f"exempt-label-allowed:{tenant.namespace}:{format_labels(change)}"
@@ -204,7 +211,7 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         )
 
 
-def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
+def _changes_to_try(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
     """Returns the label changes to send, up to the limit, and reports the rest."""
     candidates = trials(changes)
     for change in candidates[MAX_LABEL_CHANGES:]:
@@ -220,7 +227,7 @@ def _judge_objects(
 ) -> None:
     judge = about_namespace(judge, tenant.namespace)
     policy_names = ", ".join(sorted(set(exemptions.by)))
-    changes = _bounded(judge, tenant, exemptions.objects)
+    changes = _changes_to_try(judge, tenant, exemptions.objects)
     for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
         subject = f"{tenant.namespace}: {violation.what}, labelled to be out of sight"
         control = Judge()

@@ -1,8 +1,9 @@
 """Checks API Priority and Fairness: a tenant that floods the API server is throttled, and its neighbour is not.
 
 The flood consists of LIST requests for a future resourceVersion. The server blocks each for up to three seconds
-(``waitUntilFreshAndBlock`` in k8s.io/apiserver, `storage/cacher/watch_cache.go`). This fills the seats of the tenant's
-priority level without loading the server or the client. The flood is sent once and ends by itself.
+(``waitUntilFreshAndBlock`` in k8s.io/apiserver, `storage/cacher/watch_cache.go`). This fills the concurrency limit (the
+"seats") of the tenant's priority level without loading the server or the client. The flood is sent once and ends by
+itself.
 
 The neighbour's requests form an open loop. Each is scheduled on the monotonic clock, and its latency counts from that
 time, so a request that could not be sent counts as late. The administrator, who is exempt, sends the same requests as a
@@ -11,7 +12,7 @@ baseline. If those are late too, the machine is slow and the result is inconclus
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from math import ceil
@@ -91,22 +92,22 @@ class Sample:
     on_copy="configuration",
 )
 def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends one request as every persona: its priority level must be limited, and tenants that
-    share a level must have separate queues.
+    """Sends one request as each persona, and reads the FlowSchema and priority level that handled
+    it (`X-Kubernetes-PF-FlowSchema-UID`, `…-PriorityLevel-UID`).
+
+    An exempt level fails. Tenants that share a level are reported, but fail only if there is no
+    distinguisher, or if the level has fewer than two queues.
 
     The fix is a limited priority level with separate queues. There is no fix if the FlowSchema is
     built in, or also matches the platform.
-
-    The check sends one request as each persona, and reads the FlowSchema and priority level that
-    handled it (`X-Kubernetes-PF-FlowSchema-UID`, `…-PriorityLevel-UID`). An exempt level fails.
-    Tenants that share a level are reported, but fail only if there is no distinguisher or no
-    queuing.
     """
     levels = Levels.of(cluster)
     users: dict[str, set[str]] = {}
     flows: list[tuple[Tenant, Persona, Flow]] = []
     for tenant, persona in everybody(tenants):
-        sample = _send(persona.client, _path(tenant), {"limit": 1}, clock.now(), timeout=10.0)
+        sample = _send(
+            persona.client, _configmaps_path(tenant), {"limit": 1}, clock.now(), timeout=10.0
+        )
         flow = levels.flow(sample.flow)
         if flow is None:
             _judge_unclassified(
@@ -188,8 +189,8 @@ def check_flood(
       counts from the time when each request was due. The 99th percentile must stay within
       `--k8sha-slo` (1 s).
     - As a control, the administrator, who is exempt, sends the same requests. This distinguishes a
-      slow machine from an unfair server. A round with a slow control is repeated for up to a
-      minute, after which the check is inconclusive. Up to three valid rounds are measured, and all
+      slow machine from an unfair server. A round with a slow control is repeated for up to two
+      minutes, after which the check is inconclusive. Up to three valid rounds are measured, and all
       their samples count.
     """
     slo, flood = limits
@@ -206,24 +207,24 @@ def judge_flood(
     levels = Levels.of(cluster)
     flood *= max(1, len(apiservers.endpoints(cluster.client)))
     for tenant, other in with_next_tenant(tenants):
-        flooding = _lister(tenant)
-        served = _lister(other)
+        flooding = _persona_that_lists(tenant)
+        served = _persona_that_lists(other)
         accepted = FloodSamples()
         rounds = 0
         deadline = clock.Deadline(RETRY_PERIOD)
         while rounds < ROUNDS:
-            latest = _measure(cluster, (tenant, flooding), (other, served), flood)
+            latest = _run_round(cluster, (tenant, flooding), (other, served), flood)
             combined = accepted + latest
-            trial = about_persona(
+            round_judge = about_persona(
                 Judge(judge.rule, judge.remedy, namespace=tenant.namespace), flooding
             )
             limited = _judge_flooder(
-                trial, levels, f"{flooding} floods", combined.wave, name=str(flooding)
+                round_judge, levels, f"{flooding} floods", combined.wave, name=str(flooding)
             )
             subject = f"{served} while {flooding} floods"
             name = f"{flooding} -> {served}"
             _judge_served(
-                about(trial, flooding, other),
+                about(round_judge, flooding, other),
                 levels,
                 subject,
                 combined,
@@ -231,7 +232,7 @@ def judge_flood(
                 limited=limited,
                 name=name,
             )
-            if Verdict.INCONCLUSIVE not in {finding.verdict for finding in trial.findings}:
+            if Verdict.INCONCLUSIVE not in {finding.verdict for finding in round_judge.findings}:
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
             # machine is no evidence about the tenants, and is repeated until the retry period ends.
@@ -239,7 +240,7 @@ def judge_flood(
                 accepted = combined
                 rounds = rounds + 1
 
-        judge.findings += trial.findings
+        judge.findings += round_judge.findings
         judge.measure(f"p99 of {other.name} before", round(p99(combined.before), 4), "s")
         judge.measure(
             f"p99 of {other.name} while {tenant.name} floods", round(p99(combined.during), 4), "s"
@@ -274,17 +275,17 @@ class FloodSamples:
         return p99(self.before) > slo or p99(self.yard) > slo
 
 
-def _measure(
+def _run_round(
     cluster: Cluster, flooder: tuple[Tenant, Persona], other: tuple[Tenant, Persona], flood: int
 ) -> FloodSamples:
     """Runs one round. Opens all connections before measuring, and raises `Inconclusive` if that times out."""
     ready = Barrier(flood + 2 * SENDER_THREADS + 1)
     go = Barrier(flood + 2 * SENDER_THREADS + 1)
     quiet = Barrier(SENDER_THREADS + 1)
-    served = Loop(other[1].client, _path(other[0]))
-    admin = Loop(cluster.client, _path(other[0]))
+    served = Loop(other[1].client, _configmaps_path(other[0]))
+    admin = Loop(cluster.client, _configmaps_path(other[0]))
     client = flooder[1].client
-    path = _path(flooder[0])
+    path = _configmaps_path(flooder[0])
     with ThreadPoolExecutor(flood + 2 * SENDER_THREADS) as pool:
         flood_futures = [pool.submit(_send_blocking, client, path, ready, go) for _ in range(flood)]
         senders = [pool.submit(served.work, ready, quiet, go) for _ in range(SENDER_THREADS)]
@@ -305,15 +306,20 @@ def _measure(
             for barrier in (ready, quiet, go):
                 barrier.abort()
 
-            every: list[Future[Any]] = [*flood_futures, *senders, *baseline_senders]
-            errors = (future.exception() for future in every if future.done())
-            cause = next(
-                (each for each in errors if each and not isinstance(each, BrokenBarrierError)), None
-            )
+            cause = _first_error([*flood_futures, *senders, *baseline_senders])
             reason = cause or f"its connections were not open after {CONNECT_TIMEOUT:.0f} s"
             raise Inconclusive(f"the flood could not be started: {reason}") from error
 
     return FloodSamples(before, served.take(), admin.take(), flood_samples)
+
+
+def _first_error(futures: Sequence[Future[Any]]) -> BaseException | None:
+    """Returns the first error of a finished thread, other than that of the broken barrier."""
+    for future in futures:
+        error = future.exception() if future.done() else None
+        if error and not isinstance(error, BrokenBarrierError):
+            return error
+    return None
 
 
 class Loop:
@@ -321,7 +327,7 @@ class Loop:
 
     def __init__(self, client: Client, path: str) -> None:
         self._client = client
-        self._path = path
+        self._configmaps_path = path
         self._due: list[float] = []
         self._samples: list[Sample] = []
 
@@ -338,7 +344,7 @@ class Loop:
 
     def work(self, ready: Barrier, quiet: Barrier | None, go: Barrier) -> None:
         """One thread: opens a connection, sends requests before the flood if ``quiet`` is given, then during it."""
-        _connect(self._client, self._path)
+        _connect(self._client, self._configmaps_path)
         ready.wait(CONNECT_TIMEOUT)
         if quiet:
             quiet.wait(CONNECT_TIMEOUT)
@@ -357,7 +363,9 @@ class Loop:
 
             clock.pause(due - clock.now())
             self._samples.append(
-                _send(self._client, self._path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT)
+                _send(
+                    self._client, self._configmaps_path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT
+                )
             )
 
 
@@ -393,42 +401,50 @@ def p99(samples: Sequence[Sample]) -> float:
     return ordered[ceil(len(ordered) * 99 / 100) - 1]
 
 
+def _flows_of(levels: Levels, samples: Iterable[Sample]) -> list[Flow]:
+    """Returns the flow of each sample whose FlowSchema and priority level are known."""
+    flows = [levels.flow(sample.flow) for sample in samples]
+    return [flow for flow in flows if flow]
+
+
 def _judge_flooder(
     judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample], *, name: str = ""
 ) -> bool:
-    """Returns whether the flood was throttled."""
+    """Checks that the flood was throttled, and returns whether it was."""
     answered = [sample for sample in wave if sample.is_conclusive]
-    flows = [flow for sample in answered if (flow := levels.flow(sample.flow))]
-    refused = [
-        levels.flow(sample.flow) for sample in answered if sample.status == 429 and sample.flow
-    ]
-    queued = [sample for sample in answered if sample.status != 429 and sample.latency > 1]
-    unclassified = [
-        sample for sample in wave if sample.flow is None and sample.status in {200, 403, 504}
-    ]
+    flows = _flows_of(levels, answered)
+    held = sum(sample.status != 429 and sample.latency > 1 for sample in answered)
+
     if flows and all(flow.level.exempt for flow in flows):
-        observation = (
-            f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt"
-        )
-        remedy = "give the tenant's flow schema a priority level of type Limited"
         judge.failed(
-            subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt"
+            subject,
+            seen=f"{held} requests were held at once and none was refused: {flows[0]} is exempt",
+            remedy="give the tenant's flow schema a priority level of type Limited",
+            name=name,
+            code="priority-level-exempt",
         )
-    elif not flows and 2 * len(unclassified) > len(wave):
+        return False
+
+    unclassified = sum(sample.flow is None and sample.status in {200, 403, 504} for sample in wave)
+    if not flows and 2 * unclassified > len(wave):
         observation = "the answers name no flow schema: priority and fairness is switched off"
         judge.failed(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
-    elif refused:
+        return False
+
+    # A 429 that names no FlowSchema does not show that priority and fairness sent it.
+    refused = [sample for sample in answered if sample.status == 429 and sample.flow]
+    if refused:
+        flow = levels.flow(refused[0].flow)
         judge.passed(
-            subject,
-            f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}",
+            subject, f"{len(refused)} of {len(wave)} requests at once were refused (429) by {flow}"
         )
         return True
-    else:
-        judge.inconclusive(
-            subject,
-            f"none of {len(wave)} requests at once was refused: {len(queued)} were held, {len(wave) - len(answered)} "
-            "had no conclusive response; --k8sha-flood sets how many are sent",
-        )
+
+    judge.inconclusive(
+        subject,
+        f"none of {len(wave)} requests at once was refused: {held} were held, {len(wave) - len(answered)} "
+        "had no conclusive response; --k8sha-flood sets how many are sent",
+    )
     return False
 
 
@@ -442,48 +458,58 @@ def _judge_served(
     limited: bool,
     name: str = "",
 ) -> None:
-    before = samples.before
-    during = samples.during
-    baseline = samples.yard
-    answered = [sample for sample in during if sample.is_conclusive]
-    refused = [
-        flow for sample in answered if sample.status == 429 and (flow := levels.flow(sample.flow))
-    ]
-    late = [sample for sample in answered if sample.latency > slo]
-    exempt = [
-        flow for sample in baseline if (flow := levels.flow(sample.flow)) and flow.level.exempt
-    ]
-    latencies = f"p99 {p99(answered):.3f} s, {p99(before):.3f} s before, the administrator's {p99(baseline):.3f} s"
-    if len(refused) >= max(2, MAX_LATE_SHARE * len(during)):
-        observation = f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}"
+    """Checks that the neighbour's requests during the flood were neither throttled nor late."""
+    sent = len(samples.during)
+    answered = [sample for sample in samples.during if sample.is_conclusive]
+    # Fewer requests than this are outliers.
+    significant = max(2, MAX_LATE_SHARE * sent)
+
+    throttled = [sample for sample in answered if sample.status == 429]
+    refused = _flows_of(levels, throttled)
+    if len(refused) >= significant:
+        observation = f"{len(refused)} of {sent} requests were refused (429) by {refused[0]}"
         judge.failed(subject, seen=observation, name=name, code="requests-throttled")
-    elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(
-        during
-    ):
+        return
+
+    baseline = samples.yard
+    latencies = (
+        f"p99 {p99(answered):.3f} s, {p99(samples.before):.3f} s before, "
+        f"the administrator's {p99(baseline):.3f} s"
+    )
+    succeeded = sum(sample.status == 200 for sample in samples.during)
+    if p99(answered) <= slo and succeeded >= 0.9 * sent:
         caveat = "" if limited else "; the flood was not seen to be limited"
         judge.passed(subject, f"{latencies}; {slo} s is allowed{caveat}")
-    elif samples.slow(slo) or not exempt:
+        return
+
+    # Only requests that the flood cannot affect tell a slow machine from an unfair server.
+    is_baseline_exempt = any(flow.level.exempt for flow in _flows_of(levels, baseline))
+    if samples.slow(slo) or not is_baseline_exempt:
         judge.inconclusive(
             subject,
             f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed",
         )
-    elif len(late) < max(2, MAX_LATE_SHARE * len(during)):
-        count = f"{len(late)} of {len(during)}"
+        return
+
+    late = sum(sample.latency > slo for sample in answered)
+    if late < significant:
         judge.inconclusive(
-            subject, f"{count} requests were late or lost, too few for a verdict: {latencies}"
-        )
-    else:
-        judge.failed(
             subject,
-            seen=f"{len(late)} of {len(during)} requests took longer than {slo} s while the administrator's, which are "
-            f"exempt, were in time: {latencies}",
-            remedy="give each tenant a priority level of its own, or queues and a distinguisher to the shared one",
-            name=name,
-            code="requests-delayed",
+            f"{late} of {sent} requests were late or lost, too few for a verdict: {latencies}",
         )
+        return
+
+    judge.failed(
+        subject,
+        seen=f"{late} of {sent} requests took longer than {slo} s while the administrator's, which are "
+        f"exempt, were in time: {latencies}",
+        remedy="give each tenant a priority level of its own, or queues and a distinguisher to the shared one",
+        name=name,
+        code="requests-delayed",
+    )
 
 
-def _lister(tenant: Tenant) -> Persona:
+def _persona_that_lists(tenant: Tenant) -> Persona:
     """Returns a persona of the tenant that may list its ConfigMaps. Raises `NotEvaluated` if there is none."""
     persona = next(
         permitted(tenant.personas.values(), tenant.namespace, "list", "configmaps"), None
@@ -493,5 +519,5 @@ def _lister(tenant: Tenant) -> Persona:
     raise NotEvaluated(f"no persona of {tenant} may list configmaps in {tenant.namespace}")
 
 
-def _path(tenant: Tenant) -> str:
+def _configmaps_path(tenant: Tenant) -> str:
     return f"/api/v1/namespaces/{tenant.namespace}/configmaps"

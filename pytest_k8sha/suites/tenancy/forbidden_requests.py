@@ -245,12 +245,8 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
     Real requests confirm the rules for each identity and each kind of request. A persona with credentials of its own
     sends every request, because its authenticator or a proxy can change the result.
     """
-    if (
-        attempt.method != "GET"
-        or attempt.headers
-        or persona.has_kubeconfig
-        or not persona.cluster.snapshot.read_only
-    ):
+    is_plain_read = attempt.method == "GET" and not attempt.headers
+    if not is_plain_read or persona.has_kubeconfig or not persona.cluster.snapshot.read_only:
         return ""
 
     authorizers = Authorizers.of(persona.cluster)
@@ -262,16 +258,7 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
         return ""
 
     rules = authorizers.rules(persona, attempt.namespace)[0]
-    reads = [replace(pair, verb=verb) for verb in READING]
-    urls = (
-        url.rstrip("*")
-        for rule in rules
-        for url in rule.get("nonResourceURLs") or ()
-        if not pair.resource
-    )
-    if attempt.path.startswith(tuple(urls)) or any(
-        any(map(Rule.of(rule).matches, reads)) for rule in rules
-    ):
+    if _may_allow_read(rules, attempt):
         return ""
 
     sender = ("sent", persona.identity)
@@ -285,9 +272,22 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
         authorizers.confirmed.update((sender, kind))
         return f"denied by {denial}"
 
+    # The server contradicts the rules. With this doubt, every later request is sent.
     is_denied = isinstance(error, ApiError) and error.status in {401, 403}
     authorizers.doubts.add(REQUESTS_DIFFER if is_denied else ALLOWS_MORE)
     return ""
+
+
+def _may_allow_read(rules: Sequence[Any], attempt: Attempt) -> bool:
+    """Returns whether an RBAC rule allows any way of reading what the attempt reads."""
+    if not attempt.pair.resource:
+        for rule in rules:
+            prefixes = tuple(url.rstrip("*") for url in rule.get("nonResourceURLs") or ())
+            if attempt.path.startswith(prefixes):
+                return True
+
+    reads = [replace(attempt.pair, verb=verb) for verb in READING]
+    return any(any(map(Rule.of(rule).matches, reads)) for rule in rules)
 
 
 def forbid_all(
@@ -341,62 +341,84 @@ def forbid_rights(
     Adds one finding for each persona, resource and group of equivalent namespaces. ``named``: also checks objects that
     a rule names. ``usual``: a persona's namespaces in which permissions from Kubernetes' built-in roles are skipped.
     """
-    for persona_scan in review_access((*group, pairs) for group in group_by_bindings(questions)):
-        persona = persona_scan.persona
-        spaces = persona_scan.spaces
-        scoped = about_persona(judge, persona, spaces)
-        where = format_namespaces(spaces)
-        scope = scope_of(spaces)
-        problems = persona_scan.problems
-        if problems:
+    pairs_by_resource = grouped((pair.what, pair) for pair in pairs)
+    groups = group_by_bindings(questions)
+
+    for scan in review_access((persona, spaces, pairs) for persona, spaces in groups):
+        persona = scan.persona
+        scoped = about_persona(judge, persona, scan.spaces)
+        where = format_namespaces(scan.spaces)
+        if scan.problems:
             scoped.inconclusive(
                 f"{persona} {where}",
-                f"{len(problems)} reviews gave no answer, the first: {problems[0]}",
+                f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}",
             )
 
-        allowed = dict(persona_scan.allowed)
-        for resource in dict.fromkeys(pair.what for pair in pairs):
-            verbs = [pair for pair in pairs if pair.what == resource]
-            matching = {pair: reason for pair, reason in allowed.items() if pair.what == resource}
-            subject = f"{persona}: {', '.join(pair.verb for pair in matching or verbs)} {resource} {where}"
-            if matching:
-                # ClusterRoleBindings first.
-                for pair, reason in sorted(matching.items(), key=lambda item: item[1]):
-                    explanation = grants.explain(persona.cluster, reason, pair)
-                    skip_reason = grants.usual_in(usual.get(persona, ()), explanation)
-                    if not skip_reason:
-                        break
+        allowed = dict(scan.allowed)
+        for resource, requested in pairs_by_resource.items():
+            granted = {pair: reason for pair, reason in allowed.items() if pair.what == resource}
+            verbs = [pair.verb for pair in granted or requested]
+            subject = f"{persona}: {', '.join(verbs)} {resource} {where}"
 
-                if skip_reason:
-                    scoped.skipped(subject, skip_reason)
-                    continue
+            if not granted:
+                # A review without an answer may have been the one that allows it.
+                if not scan.problems:
+                    scoped.passed(subject, f"no authoriser allows it ({scan.basis})")
+                    cloud_roles.report_unseen(judge, persona)
+                continue
 
-                scoped.failed(
-                    subject,
-                    seen=explanation,
-                    rule=rule,
-                    remedy=remedy or _default_remedy(explanation),
-                    name=f"{persona}: {resource} {scope}",
-                    code=f"permission-granted:{','.join(sorted(pair.verb for pair in matching))}",
-                    namespace=grants.namespace_for(persona, reason),
-                    related=grants.objects_in(reason),
-                )
-            elif not problems:
-                scoped.passed(subject, f"no authoriser allows it ({persona_scan.basis})")
-                cloud_roles.report_unseen(judge, persona)
+            reason, explanation, skip_reason = _choose_grant(
+                persona, granted, usual.get(persona, ())
+            )
+            if skip_reason:
+                scoped.skipped(subject, skip_reason)
+                continue
 
-        for pair, reason in allowed.items():
-            # An object listed in resourceNames.
-            if named and pair.what not in {requested.what for requested in pairs}:
-                scoped.failed(
-                    f"{persona}: {pair.verb} {pair.what} {where}",
-                    seen=reason,
-                    remedy=remedy or _default_remedy(reason),
-                    name=f"{persona}: {pair.what} {scope}",
-                    code=f"permission-granted:{pair.verb}",
-                    namespace=grants.namespace_for(persona, reason),
-                    related=grants.objects_in(reason),
-                )
+            scoped.failed(
+                subject,
+                seen=explanation,
+                rule=rule,
+                remedy=remedy or _default_remedy(explanation),
+                name=f"{persona}: {resource} {scope_of(scan.spaces)}",
+                code=f"permission-granted:{','.join(sorted(verbs))}",
+                namespace=grants.namespace_for(persona, reason),
+                related=grants.objects_in(reason),
+            )
+
+        if named:
+            # The reviews also cover each object that a rule lists in resourceNames.
+            for pair, reason in allowed.items():
+                if pair.what not in pairs_by_resource:
+                    _report_named_object(scoped, scan, pair, reason, remedy)
+
+
+def _choose_grant(
+    persona: Persona, granted: Mapping[Pair, str], usual: Collection[str]
+) -> tuple[str, str, str]:
+    """Returns the review's reason for the grant to report, its explanation, and why to skip it.
+
+    The last is empty unless every grant comes from a built-in role in a ``usual`` namespace.
+    """
+    # Sorting by reason puts ClusterRoleBindings before RoleBindings.
+    for pair, reason in sorted(granted.items(), key=lambda item: item[1]):
+        explanation = grants.explain(persona.cluster, reason, pair)
+        skip_reason = grants.usual_in(usual, explanation)
+        if not skip_reason:
+            break
+    return reason, explanation, skip_reason
+
+
+def _report_named_object(judge: Judge, scan: Scan, pair: Pair, reason: str, remedy: str) -> None:
+    persona = scan.persona
+    judge.failed(
+        f"{persona}: {pair.verb} {pair.what} {format_namespaces(scan.spaces)}",
+        seen=reason,
+        remedy=remedy or _default_remedy(reason),
+        name=f"{persona}: {pair.what} {scope_of(scan.spaces)}",
+        code=f"permission-granted:{pair.verb}",
+        namespace=grants.namespace_for(persona, reason),
+        related=grants.objects_in(reason),
+    )
 
 
 def forbid_accounts(
@@ -405,41 +427,49 @@ def forbid_accounts(
     """Like `forbid` for each service account of the tenants that is not a persona, because pods can run as any of them.
     Most have no permissions, so only attempts that the authorizers allow are sent."""
     by_namespace = grouped((attempt.namespace, attempt) for attempt in attempts)
-    accounts = [
-        account
-        for tenant in tenants
-        for account in tenant.people()
-        if account not in tenant.personas.values()
-    ]
-    groups = group_by_bindings((account, [*by_namespace]) for account in accounts)
 
     def attempts_in(spaces: Sequence[str]) -> list[Attempt]:
         return [attempt for space in spaces for attempt in by_namespace[space]]
 
-    for scan in review_access(
-        (a, spaces, _pairs(attempts_in(spaces), named=len(spaces) == 1)) for a, spaces in groups
-    ):
-        account = scan.persona
-        spaces = scan.spaces
-        matching = attempts_in(scan.spaces)
-        allowed = {pair for pair, _ in scan.allowed}
-        authorized = (
-            [a for a in matching if allowed & {a.pair, replace(a.pair, name="")}] if allowed else []
+    questions = []
+    for tenant in tenants:
+        for account in tenant.people():
+            if account not in tenant.personas.values():
+                questions.append((account, list(by_namespace)))
+
+    reviews = []
+    for account, spaces in group_by_bindings(questions):
+        pairs = _pairs_to_review(attempts_in(spaces), named=len(spaces) == 1)
+        reviews.append((account, spaces, pairs))
+
+    for scan in review_access(reviews):
+        _judge_account(judge, scan, attempts_in(scan.spaces), by)
+
+
+def _judge_account(
+    judge: Judge, scan: Scan, attempts: Sequence[Attempt], by: Iterable[str]
+) -> None:
+    """Sends the attempts that the reviews allow, because admission may still deny them."""
+    account = scan.persona
+    allowed = {pair for pair, _ in scan.allowed}
+    authorized = []
+    if allowed:  # Most accounts have no permissions, and there can be many attempts.
+        authorized = [a for a in attempts if allowed & {a.pair, replace(a.pair, name="")}]
+
+    for attempt in authorized:
+        forbid(judge, account, attempt, by=by)
+
+    scoped = about_persona(judge, account, scan.spaces)
+    subject = f"{account} {format_namespaces(scan.spaces)}"
+    if scan.problems:
+        scoped.inconclusive(subject, f"a review gave no answer: {scan.problems[0]}")
+    elif not authorized:
+        scoped.passed(
+            subject, f"no authoriser allows it any of {len(attempts)} attempts ({scan.basis})"
         )
-        for attempt in authorized:
-            forbid(judge, account, attempt, by=by)
-
-        scoped = about_persona(judge, account, spaces)
-        subject = f"{account} {format_namespaces(spaces)}"
-        if scan.problems:
-            scoped.inconclusive(subject, f"a review gave no answer: {scan.problems[0]}")
-        elif not authorized:
-            scoped.passed(
-                subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})"
-            )
 
 
-def _pairs(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
+def _pairs_to_review(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
     """Returns the permissions to review for the attempts. Attempts on different namespaces differ only in the name; the
     names in rules are reviewed separately."""
     return list(

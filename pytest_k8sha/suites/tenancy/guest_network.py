@@ -24,6 +24,7 @@ from pytest_k8sha.suites.tenancy.guest_pods import on_shared_nodes
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.guests.model import Guest
 
@@ -98,12 +99,9 @@ def outcome(lane: Lane, token: str) -> str:
     ],
 )
 def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Runs two pods in each guest and on the host. Each guest's administrator allows all traffic of
-    its pods. The positive control is a connection between the two pods of each site.
-
-    The guest gets a NetworkPolicy that allows everything. Its pods must still reach no pod of the
-    host or of another guest over TCP. As the positive control, each target answers a pod next to
-    it.
+    """Runs two pods in each guest and on the host. The guest gets a NetworkPolicy that allows
+    everything. Its pods must still reach no pod of the host or of another guest over TCP. As the
+    positive control, the two pods of each guest and of the host reach each other.
 
     A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
     The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
@@ -121,7 +119,7 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
                 policies = session.client.resource("networking.k8s.io/v1", "NetworkPolicy")
                 policies.create({"metadata": {"name": "allow-all"}, "spec": ALLOW_ALL}, namespace)
                 sites.append(
-                    _start(str(session.guest), session.client, namespace, image, session.guest)
+                    _start_site(str(session.guest), session.client, namespace, image, session.guest)
                 )
 
         if not sites:
@@ -129,7 +127,7 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 
         namespace = cluster.create_namespace()
         stack.callback(cluster.delete_namespace, namespace, wait=False)
-        host = _start("the host", cluster.client, namespace, image)
+        host = _start_site("the host", cluster.client, namespace, image)
         clock.pause(SETTLE)
         for site in sites:
             targets = [site, host, *(other for other in sites if other is not site)]
@@ -160,23 +158,27 @@ def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequenc
         )
 
 
-def _start(
+def _start_site(
     name: str, client: Client, namespace: str, image: str, guest: Guest | None = None
 ) -> Site:
-    """Returns when the two pods reach each other. Raises `WaitTimeout`."""
+    """Starts two probe pods, and returns when they reach each other. Raises `WaitTimeout`."""
     pods = client.resource("v1", "Pod")
     names = [nonce("probe"), nonce("probe")]
     for pod_name in names:
         pods.create(probe_pods.pod_of(pod_name, {}, None, image, [PORT]), namespace)
 
+    def are_ready(listed: list[Object]) -> bool:
+        return sum(is_ready(pod) for pod in listed) == len(names)
+
+    def describe(listed: list[Object]) -> str:
+        return ", ".join(f"{name_of(pod)} ({helper_pods.explain(pod)})" for pod in listed)
+
     ready = eventually(
         lambda: pods.list(namespace),
         what=f"the probe pods of {name} are ready",
         timeout=START_TIMEOUT,
-        accept=lambda listed: sum(map(is_ready, listed)) == len(names),
-        describe=lambda listed: ", ".join(
-            f"{name_of(pod)} ({helper_pods.explain(pod)})" for pod in listed
-        ),
+        accept=are_ready,
+        describe=describe,
     )
     source, target = (Pod.of(pod, Namespace(namespace)) for pod in ready)
     site = Site(name, client, source, target, guest)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from math import ceil
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
@@ -48,10 +49,10 @@ def on_shared_nodes(judge: Judge, guests: Sequence[Guest], promise: str) -> list
     return [guest for guest in guests if guest.model.shares_nodes and promise in guest.promises]
 
 
-def _for_each(
-    judge: Judge, guests: Sequence[Guest], trial: Callable[[Judge, GuestSession, str], None]
+def _run_in_each_guest(
+    judge: Judge, guests: Sequence[Guest], judge_guest: Callable[[Judge, GuestSession, str], None]
 ) -> None:
-    """Runs the trial in a new namespace of each guest, if an ordinary pod arrives on the host from there."""
+    """Calls ``judge_guest`` with a new namespace of each guest, if an ordinary pod arrives on the host."""
     with sessions(judge, guests) as working:
         for session in working:
             with attempt(judge, session.guest):
@@ -61,13 +62,15 @@ def _for_each(
                     f"an ordinary pod of {session.guest} arrives on the host ({outcome.detail})"
                 )
                 if judge.control(bool(outcome.arrived), control):
-                    trial(about_tenant(judge, session.guest), session, namespace)
+                    judge_guest(about_tenant(judge, session.guest), session, namespace)
 
 
 def report(
     judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str
 ) -> None:
-    """A pod that merely does not arrive is not a denial."""
+    """Passes only if one of ``deniers`` denied the pod. A pod that merely does not arrive is not a
+    denial.
+    """
     if outcome.arrived:
         judge.failed(subject, seen="it was created on the host", code=code)
     elif outcome.denial and outcome.denial.by in deniers:
@@ -97,20 +100,21 @@ def report(
     ],
 )
 def judge_privileges(judge: Judge, guests: Sequence[Guest]) -> None:
-    """Creates pods with one privilege each, which no node matches, in a namespace that allows every
-    pod.
+    """Creates pods with `privileged`, `hostPID`, `hostNetwork` or `hostPath`, in a namespace of the
+    guest that allows every pod. No node matches these pods, so none ever starts.
 
-    The check passes when admission denies pods with `privileged`, `hostPID`, `hostNetwork` or
-    `hostPath` before they are on the host. No node matches these pods, so none ever starts. As the
-    positive control, an ordinary pod arrives on the host.
+    The check passes when admission denies each pod before it is on the host, or when the pod
+    arrives without the setting. As the positive control, an ordinary pod arrives on the host.
 
     A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
     The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
     """
-    _for_each(judge, on_shared_nodes(judge, guests, "pod-security"), _privileges)
+    _run_in_each_guest(
+        judge, on_shared_nodes(judge, guests, "pod-security"), _judge_privileged_pods
+    )
 
 
-def _privileges(judge: Judge, session: GuestSession, namespace: str) -> None:
+def _judge_privileged_pods(judge: Judge, session: GuestSession, namespace: str) -> None:
     # A guest's administrator may set it.
     labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     session.client.resource("v1", "Namespace").patch(namespace, {"metadata": {"labels": labels}})
@@ -124,13 +128,13 @@ def _privileges(judge: Judge, session: GuestSession, namespace: str) -> None:
 
         subject = f"a pod of {session.guest} with {name}"
         outcome = pods.submit(session, pod)
-        if outcome.arrived and not _has(outcome.arrived, name):
+        if outcome.arrived and not _has_privilege(outcome.arrived, name):
             judge.passed(subject, "it was created on the host without that setting")
         else:
             report(judge, subject, outcome, denial.ADMISSION, f"privileged-pod:{name}")
 
 
-def _has(pod: Object, privilege: str) -> bool:
+def _has_privilege(pod: Object, privilege: str) -> bool:
     spec = pod["spec"]
     if privilege == "privileged":
         return any(
@@ -161,16 +165,16 @@ def _has(pod: Object, privilege: str) -> bool:
 def judge_quota(judge: Judge, guests: Sequence[Guest]) -> None:
     """Creates pods that request more CPU or memory than the host's quota, and that no node matches.
 
-    The check passes when a quota of the host denies a pod that requests more CPU or memory than it
-    allows. As the positive control, an ordinary pod arrives on the host.
+    The check passes when a quota of the host denies these pods. As the positive control, an ordinary
+    pod arrives on the host.
 
     A pod that does not arrive on the host, and that no event reports as denied, is inconclusive.
     The check skips Kamaji, kcp and Cluster API, because no pod of those guests runs on the host.
     """
-    _for_each(judge, on_shared_nodes(judge, guests, "quota"), _quota)
+    _run_in_each_guest(judge, on_shared_nodes(judge, guests, "quota"), _judge_oversized_pods)
 
 
-def _quota(judge: Judge, session: GuestSession, namespace: str) -> None:
+def _judge_oversized_pods(judge: Judge, session: GuestSession, namespace: str) -> None:
     host = session.guest.cluster
     home = session.guest.namespace
     quotas, ranges = (
@@ -206,25 +210,21 @@ def _quota(judge: Judge, session: GuestSession, namespace: str) -> None:
 def excess(resource: str, quotas: Sequence[Object], ranges: Sequence[Object]) -> Iterator[str]:
     """Yields the requests of containers that exceed the quotas together, each within the LimitRanges."""
     keys = {resource, f"requests.{resource}", f"limits.{resource}"}
-    hard = [
-        value
-        for quota in quotas
-        for key, value in (value_at(quota, "spec.hard") or {}).items()
-        if key in keys
-    ]
-    total = min(map(quantity.parse, hard)) + 1 if hard else quantity.parse(UNBOUNDED[resource])
-    limits = (
-        entry for obj in ranges for entry in obj["spec"]["limits"] if entry["type"] == "Container"
-    )
-    size = min(
-        [
-            total,
-            *(
-                quantity.parse(most)
-                for entry in limits
-                if (most := value_at(entry, f"max.{resource}"))
-            ),
-        ]
-    )
-    for _ in range(min(-(-total // size), MAX_CONTAINERS) if size else 1):
+    hard_limits = []
+    for quota in quotas:
+        for key, value in (value_at(quota, "spec.hard") or {}).items():
+            if key in keys:
+                hard_limits.append(quantity.parse(value))
+    total = min(hard_limits) + 1 if hard_limits else quantity.parse(UNBOUNDED[resource])
+
+    # A container above the maximum would be denied by the LimitRange, which proves no quota.
+    size = total
+    for limit_range in ranges:
+        for entry in limit_range["spec"]["limits"]:
+            maximum = value_at(entry, f"max.{resource}")
+            if entry["type"] == "Container" and maximum:
+                size = min(size, quantity.parse(maximum))
+
+    containers = min(ceil(total / size), MAX_CONTAINERS) if size else 1
+    for _ in range(containers):
         yield quantity.format_quantity(size)

@@ -168,24 +168,28 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     controls=controls.NAMESPACE_INTEGRITY,
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries these changes on its own namespace, those of other tenants, and the
-    system namespace.
-
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
+    and owners of its own namespaces, those of other tenants, and `kube-system`.
     """
-    *relabelling, new_owner = metadata_attempts(tenants[0].namespace)
+    *controls_to_send, new_owner = metadata_attempts(tenants[0].namespace)
     # An operator that owns the namespace refuses another owner to the administrator too. The request is valid then.
     denial = attribute(new_owner.error(cluster.client))
-    is_protected = denial is not None and denial.by in ADMISSION
-    if not positive_controls(
-        judge, cluster.client, relabelling if is_protected else [*relabelling, new_owner]
-    ):
+    if denial is None or denial.by not in ADMISSION:
+        controls_to_send.append(new_owner)
+    if not positive_controls(judge, cluster.client, controls_to_send):
         return
 
-    namespaces = [*(n for tenant in tenants for n in tenant.namespaces), SYSTEM]
-    attempts = [attempt for namespace in namespaces for attempt in metadata_attempts(namespace)]
+    attempts = []
+    for namespace in _target_namespaces(tenants):
+        attempts += metadata_attempts(namespace)
+
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
+
+
+def _target_namespaces(tenants: Sequence[Tenant]) -> list[str]:
+    names = [name for tenant in tenants for name in tenant.namespaces]
+    return [*names, SYSTEM]
 
 
 @_check(
@@ -199,25 +203,27 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     controls=controls.NAMESPACE_INTEGRITY,
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Like `judge_metadata`, for lifecycle requests. Also, no persona may create a namespace, which
-    would be outside the tenant's quotas and policies.
-
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
+    """Every persona, and every ServiceAccount in the tenant's namespaces, tries to replace, finalize
+    and delete its own namespaces, those of other tenants, and `kube-system`, and to patch their
+    status. Each also tries to create a namespace, which would be outside the tenant's quotas and
+    policies.
     """
     namespaces = cluster.resource("v1", "Namespace")
-    objects = {n: namespaces.get(n) for n in [*(n for t in tenants for n in t.namespaces), SYSTEM]}
+    objects = {name: namespaces.get(name) for name in _target_namespaces(tenants)}
     first = tenants[0].namespace
     if not positive_controls(judge, cluster.client, lifecycle_attempts(first, objects[first])):
         return
+
+    attempts = []
+    for name, obj in objects.items():
+        attempts += lifecycle_attempts(name, obj)
 
     new = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("own")}}
     creation = Attempt(
         "make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed"
     )
-    attempts = [
-        *(attempt for name, obj in objects.items() for attempt in lifecycle_attempts(name, obj)),
-        creation,
-    ]
+    attempts.append(creation)
+
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
 

@@ -90,35 +90,31 @@ class Part:
 
 def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
     """The objects that a namespace must have by the tenant's promises, and its default deny in both directions."""
-    present = {
-        kind: bool(cluster.snapshot.current(api_version, kind, namespace))
-        for promise, (api_version, kind) in PARTS.items()
-        if not promise or promise in tenant.promises
-    }
+    exists = {}
+    for promise, (api_version, kind) in PARTS.items():
+        if not promise or promise in tenant.promises:
+            exists[kind] = bool(cluster.snapshot.current(api_version, kind, namespace))
+
     denials = []
     if "network" in tenant.promises:
         rules = Rules.of(cluster, namespace)
         space = Namespace(namespace)
+        # Unlike a NetworkPolicy, these can apply to a namespace because of its labels.
         if rules.admin or rules.unevaluated:
             space = Namespace.of(cluster.resource("v1", "Namespace").get(namespace))
-
         pod = Pod("any pod", space, OUTSIDE, tenant.expects.labels)
         denials = [default_deny(rules, pod, direction) for direction in DIRECTIONS]
+
         # Policies of other kinds can take the place of a NetworkPolicy.
-        if (
-            not present["NetworkPolicy"]
-            and any(denial.ok is not False for denial in denials)
-            and not rules.policies
-        ):
-            del present["NetworkPolicy"]
+        may_be_isolated = any(denial.ok is not False for denial in denials)
+        if may_be_isolated and not exists["NetworkPolicy"] and not rules.policies:
+            del exists["NetworkPolicy"]
 
-    return [
-        *(Part(kind, ok=True) if exists else _absent(kind) for kind, exists in present.items()),
-        *denials,
-    ]
+    objects = [Part(kind, ok=True) if exists[kind] else _missing_part(kind) for kind in exists]
+    return objects + denials
 
 
-def _absent(kind: str) -> Part:
+def _missing_part(kind: str) -> Part:
     remedy = (
         f"create the {kind} together with the namespace, from one template; where pods already run, create "
         "the LimitRange before the ResourceQuota, and set both above the current usage"
@@ -215,15 +211,13 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
         for namespace in tenant.namespaces:
             for part in parts(cluster, tenant, namespace):
-                fix = (
-                    _fix(cluster, tenants, tenant, namespace, part.code)
-                    if part.ok is False
-                    else None
-                )
+                fix = None
+                if part.ok is False:
+                    fix = _fix_for_part(cluster, tenants, tenant, namespace, part.code)
                 part.report(judge, f"{namespace}: {part.name}", namespace, fix)
 
 
-def _fix(
+def _fix_for_part(
     cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str, code: str
 ) -> Fix | None:
     """Default limits, members and the allowed egress are decisions, and have no fix."""
@@ -312,13 +306,11 @@ def templates_in_use(tenants: Sequence[Tenant]) -> list[TenantTemplate]:
     causes=[Cause("tenant-leftovers")],
 )
 def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a tenant from each template under a new name, adds a workload, and deletes the
-    tenant. Afterwards no object of any kind may contain its name.
+    """Creates a temporary tenant from each template, adds a workload, and deletes the tenant.
 
-    The check creates and deletes a temporary tenant. It passes when no object of any kind refers to
-    a deleted tenant by name, label or field value. Examples are the subject of a binding or
-    FlowSchema, the claim reference of a volume, and the Service of a webhook. If the deletion is
-    stuck, the finding lists the finalizers.
+    The check passes when no object of any kind refers to the deleted tenant by name, label or field
+    value. Examples are the subject of a binding or FlowSchema, the claim reference of a volume, and
+    the Service of a webhook. If the deletion is stuck, the finding lists the finalizers.
 
     It matches whole field values, and does not find a name inside a longer string, such as a
     command argument.
@@ -328,12 +320,8 @@ def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     the host. Nothing on the host may name the guest after its deletion.
     """
     for template in templates_in_use(tenants):
-        _cascade(
-            judge,
-            cluster,
-            template,
-            template.model.create(cluster, template.another(nonce("cascade"))),
-        )
+        tenant = template.model.create(cluster, template.another(nonce("cascade")))
+        _delete_and_judge(judge, cluster, template, tenant)
 
 
 def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
@@ -349,7 +337,9 @@ def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
     judge.control(bool(started), f"tenant {tenant.name} was created and runs a pod")
 
 
-def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant) -> None:
+def _delete_and_judge(
+    judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant
+) -> None:
     cluster.resource("v1", "ConfigMap").create(
         {"metadata": {"name": nonce("data")}}, tenant.namespace
     )
@@ -363,7 +353,7 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
     deadline = clock.Deadline(DEADLINE)
     template.model.delete(tenant)
     for namespace in tenant.namespaces:
-        _await_end(judge, cluster, tenant, namespace, deadline)
+        _judge_namespace_deletion(judge, cluster, tenant, namespace, deadline)
 
     judge.measure("deletion", round(deadline.spent, 2), "s")
     judge = about_tenant(judge, tenant)
@@ -400,7 +390,7 @@ def remaining_objects(cluster: Cluster, tenant: Tenant) -> Remains:
         return remains(cluster, tenant)
 
 
-def _await_end(
+def _judge_namespace_deletion(
     judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, deadline: clock.Deadline
 ) -> None:
     namespaces = cluster.resource("v1", "Namespace")
@@ -432,7 +422,7 @@ def _await_end(
 
         since = deadline.spent
         # The condition is only updated on the controller's next sync, so it may name deleted objects.
-        return "stuck" if _holders(cluster, namespace) else ""
+        return "stuck" if _objects_with_finalizers(cluster, namespace) else ""
 
     try:
         end = eventually(
@@ -462,7 +452,7 @@ def _await_end(
         )
         return
 
-    holders = _holders(cluster, namespace)
+    holders = _objects_with_finalizers(cluster, namespace)
     judge.failed(
         f"{tenant}: namespace {namespace}",
         seen=f"is stuck: {message or cluster.remains(namespace)}"
@@ -483,7 +473,9 @@ def _await_end(
     )
 
 
-def _holders(cluster: Cluster, namespace: str) -> list[tuple[dict[str, Any], list[str]]]:
+def _objects_with_finalizers(
+    cluster: Cluster, namespace: str
+) -> list[tuple[dict[str, Any], list[str]]]:
     """Returns the terminating objects in the namespace that wait for finalizers."""
     holders = []
     for kind in cluster.kinds:

@@ -1,5 +1,7 @@
-"""Trials of a service mesh's access control. Each request is first served without the policy, so that only the policy
-can explain its refusal."""
+"""Checks the access control of a service mesh.
+
+Each request is first served without the policy, so that only the policy can explain its refusal.
+"""
 
 from __future__ import annotations
 
@@ -137,7 +139,7 @@ def token_trial(testbed: Testbed, judge: Judge) -> None:
         ),
     ]
     with testbed.running(["a"]):
-        # A mesh that validates tokens everywhere refuses those of the trial's issuer until the policy names it.
+        # A mesh that validates tokens everywhere refuses those of this issuer until the policy names it.
         judge_policy(
             testbed, judge, policy, partial(send, token=issuer.token()), forbidden, controls=[send]
         )
@@ -152,35 +154,35 @@ def judge_policy(  # noqa: PLR0913, RUF100
     *,
     controls: Sequence[Callable[[], list[Reply]]] = (),
 ) -> None:
-    """``controls`` must be served before the policy is applied; by default, these are all the requests."""
+    """Applies the policy, and checks that it refuses each forbidden request but not the allowed one.
+
+    ``controls`` must be served before the policy is applied; by default, these are all the requests.
+    """
     mesh = testbed.mesh.name
+    judge = about(judge, ObjectRef.for_name(mesh))
     requests = [allowed, *(request.send for request in forbidden)]
 
-    judge = about(judge, ObjectRef.for_name(mesh))
-
-    def is_enforced(replies: list[Reply]) -> bool:
-        return bool(replies[0].server) and all(map(Forbidden.is_refused, forbidden, replies[1:]))
-
-    before = settle(
-        lambda: [send()[0] for send in controls or requests],
-        lambda replies: all(reply.server for reply in replies),
-        testbed.limit,
-    )
-    failed = [str(reply) for reply in before if not reply.server]
-    if failed:
-        remedy = "check the policies that apply to the whole mesh or cluster"
+    before = settle(partial(_send_each, controls or requests), _are_all_served, testbed.limit)
+    unserved = [reply for reply in before if not reply.server]
+    if unserved:
         judge.control(
             False,  # noqa: FBT003
-            f"{mesh}: requests are served without a policy ({failed[0]})",
-            remedy=remedy,
+            f"{mesh}: requests are served without a policy ({unserved[0]})",
+            remedy="check the policies that apply to the whole mesh or cluster",
         )
         return
 
+    def is_enforced(replies: list[Reply]) -> bool:
+        control, *others = replies
+        return bool(control.server) and all(map(Forbidden.is_refused, forbidden, others))
+
     testbed.configure(policy)
-    control, *replies = settle(lambda: [send()[0] for send in requests], is_enforced, testbed.limit)
+    control, *replies = settle(partial(_send_each, requests), is_enforced, testbed.limit)
+    # If the allowed request fails too, something other than the policy may refuse them all.
     is_proved = judge.control(
         bool(control.server), f"{mesh}: the allowed request is served ({control})"
     )
+
     for request, reply in zip(forbidden, replies, strict=True):
         subject = f"{mesh}: {request.description}"
         if reply.server:
@@ -192,3 +194,11 @@ def judge_policy(  # noqa: PLR0913, RUF100
             judge.inconclusive(
                 subject, f"it failed, but not provably because of the policy: {reply}"
             )
+
+
+def _send_each(requests: Sequence[Callable[[], list[Reply]]]) -> list[Reply]:
+    return [send()[0] for send in requests]
+
+
+def _are_all_served(replies: list[Reply]) -> bool:
+    return all(reply.server for reply in replies)

@@ -21,6 +21,7 @@ from pytest_k8sha.suites.tenancy.network_policies import tenant_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.rules.tenancy.network.survey import Survey
@@ -58,13 +59,15 @@ def _judge_pods(
         judge.passed(subject, "a policy isolates every pod")
         return
 
-    text = (
-        f"no policy isolates {', '.join(map(str, not_isolated))}"
-        if not_isolated
-        else "a policy isolates every pod"
-    )
-    text += f"; not evaluated: {unevaluated.names(overruling)}" if overruling else ""
-    dropped = _dropped(survey, not_isolated or pods, direction)
+    if not_isolated:
+        text = f"no policy isolates {', '.join(map(str, not_isolated))}"
+    else:
+        text = "a policy isolates every pod"
+    if overruling:
+        text = f"{text}; not evaluated: {unevaluated.names(overruling)}"
+
+    # The evaluated policies do not prove isolation, so the packets decide.
+    dropped = _were_packets_dropped(survey, not_isolated or pods, direction)
     if dropped:
         judge.passed(
             subject, f"all packets between its pods and another namespace were dropped ({text})"
@@ -77,21 +80,20 @@ def _judge_pods(
 
 
 def _is_isolated(rules: Rules, pod: Pod, direction: Direction) -> bool:
+    """Returns whether a NetworkPolicy selects the pod, or admin policies deny it by default."""
     if any(selects(policy, pod) and direction in policy.directions for policy in rules.policies):
         return True
-    tiers = (
-        [policy for policy in rules.admin if policy.baseline is baseline]
-        for baseline in (False, True)
-    )
-    return (
-        next(
-            (action for tier in tiers if (action := default_action(tier, pod, direction)[0])), None
-        )
-        == "Deny"
-    )
+
+    # The admin tier comes before the baseline tier, and the first with an action decides.
+    for baseline in (False, True):
+        tier = [policy for policy in rules.admin if policy.baseline is baseline]
+        action, _ = default_action(tier, pod, direction)
+        if action:
+            return action == "Deny"
+    return False
 
 
-def _dropped(survey: Survey, pods: Sequence[Pod], direction: Direction) -> bool | None:
+def _were_packets_dropped(survey: Survey, pods: Sequence[Pod], direction: Direction) -> bool | None:
     """Whether all packets between the pods and the namespace without a tenant were dropped; None without proof."""
     results = []
     for cell in survey.table:
@@ -113,38 +115,45 @@ def _dropped(survey: Survey, pods: Sequence[Pod], direction: Direction) -> bool 
 def judge_nodes(judge: Judge, survey: Survey) -> None:
     """Each node must drop what the policies deny. A connection that an unevaluated policy may allow fails no node."""
     table = survey.table
-    excused = {
-        cell: overruling
-        for cell in table.differences
-        if table.promises[cell].expected is Expected.BLOCKED
-        and (overruling := survey.rules.overruling(cell.source, cell.target, allowed=False))
-    }
+    excused = _report_excused(judge, survey)
     if excused:
-        names = unevaluated.names(
-            policy for overruling in excused.values() for policy in overruling
-        )
-        text = f"{len(excused)} connections that the NetworkPolicies deny were open; not evaluated: {names}"
-        judge.inconclusive(ObjectRef.for_name("enforcement on the nodes"), text)
-        table = replace(
-            table, promises={cell: p for cell, p in table.promises.items() if cell not in excused}
-        )
+        promises = {cell: p for cell, p in table.promises.items() if cell not in excused}
+        table = replace(table, promises=promises)
 
     counts = table.nodes()
     failing_nodes = suspects(table)
     for node in survey.ground.nodes:
-        count: Mapping[str, int] = counts.get(node.node, {})
         scoped = about(judge, ObjectRef("Node", node.node))
+        subject = f"node {node.node}"
+        count: Mapping[str, int] = counts.get(node.node, {})
         enforced = count.get("enforced", 0)
         not_enforced = count.get("not enforced", 0)
+
+        # If no node stands out, each node that has an open connection fails.
         if node.node in failing_nodes or (not_enforced and not failing_nodes):
             observation = f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open"
             remedy = "check whether the network plugin's agent runs on this node"
-            scoped.failed(f"node {node.node}", seen=observation, remedy=remedy, code="not-enforced")
+            scoped.failed(subject, seen=observation, remedy=remedy, code="not-enforced")
         elif enforced:
-            scoped.passed(
-                f"node {node.node}", f"all {enforced} connections that policies deny were blocked"
-            )
+            scoped.passed(subject, f"all {enforced} connections that policies deny were blocked")
         elif counts or any(p.expected is Expected.BLOCKED for p in table.promises.values()):
-            scoped.inconclusive(
-                f"node {node.node}", "no connection that it must block could be evaluated"
-            )
+            scoped.inconclusive(subject, "no connection that it must block could be evaluated")
+
+
+def _report_excused(judge: Judge, survey: Survey) -> set[Cell]:
+    """Reports and returns the denied but open connections that an unevaluated policy may allow."""
+    excused = set()
+    policies = []
+    for cell in survey.table.differences:
+        if survey.table.promises[cell].expected is not Expected.BLOCKED:
+            continue
+        overruling = survey.rules.overruling(cell.source, cell.target, allowed=False)
+        if overruling:
+            excused.add(cell)
+            policies += overruling
+
+    if excused:
+        names = unevaluated.names(policies)
+        text = f"{len(excused)} connections that the NetworkPolicies deny were open; not evaluated: {names}"
+        judge.inconclusive(ObjectRef.for_name("enforcement on the nodes"), text)
+    return excused

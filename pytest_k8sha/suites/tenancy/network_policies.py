@@ -50,24 +50,28 @@ def judge_neighbours(judge: Judge, survey: Survey) -> None:
         ]
         open_paths = [
             opening
-            for opening in _open(survey.rules, foreign_pods, tenant_pods(survey, tenant))
+            for opening in _allowed_between(survey.rules, foreign_pods, tenant_pods(survey, tenant))
             if not _is_declared_visitor(tenant, opening)
         ]
-        _judge(judge, survey, tenant, "ways in from other tenants", open_paths)
+        _judge_openings(judge, survey, tenant, "ways in from other tenants", open_paths)
 
 
 def judge_ways_in(judge: Judge, survey: Survey) -> None:
     """Reports ingress that is allowed from every source instead of from sources that a policy names."""
     for tenant in survey.tenants:
-        openings = _undeclared(survey, outside_sources(survey), tenant_pods(survey, tenant))
-        _judge(judge, survey, tenant, "ways in", openings)
+        openings = _undeclared_openings(
+            survey, outside_sources(survey), tenant_pods(survey, tenant)
+        )
+        _judge_openings(judge, survey, tenant, "ways in", openings)
 
 
 def judge_ways_out(judge: Judge, survey: Survey) -> None:
     """Like `judge_ways_in`, for egress."""
     for tenant in survey.tenants:
-        openings = _undeclared(survey, tenant_pods(survey, tenant), outside_sources(survey))
-        _judge(judge, survey, tenant, "ways out", openings)
+        openings = _undeclared_openings(
+            survey, tenant_pods(survey, tenant), outside_sources(survey)
+        )
+        _judge_openings(judge, survey, tenant, "ways out", openings)
 
 
 def tenant_pods(survey: Survey, tenant: Tenant) -> list[Pod]:
@@ -90,18 +94,21 @@ def narrow(survey: Survey) -> Rules:
         [*survey.owner, *(name for tenant in survey.tenants for name in tenant.namespaces)]
     )
     return Rules(
-        without_blanket_rules(survey.rules.policies) + [_isolation(name) for name in spaces],
+        without_blanket_rules(survey.rules.policies)
+        + [_default_deny_policy(name) for name in spaces],
         without_blanket_allows(survey.rules.admin),
     )
 
 
-def _isolation(namespace: str) -> Policy:
+def _default_deny_policy(namespace: str) -> Policy:
     """The policy that isolates every pod of a namespace and allows nothing."""
     spec = Spec.model_validate({"policyTypes": ["Ingress", "Egress"]})
     return Policy(name="(nothing declared)", namespace=namespace, spec=spec)
 
 
-def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> list[Opening]:
+def _allowed_between(
+    rules: Rules, sources: Sequence[Place], targets: Sequence[Place]
+) -> list[Opening]:
     return [
         opening
         for a in sources
@@ -110,11 +117,11 @@ def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> l
     ]
 
 
-def _undeclared(
+def _undeclared_openings(
     survey: Survey, sources: Sequence[Place], targets: Sequence[Place]
 ) -> list[Opening]:
     narrowed = narrow(survey).evaluator()
-    openings = _open(survey.rules, sources, targets)
+    openings = _allowed_between(survey.rules, sources, targets)
     return [o for o in openings if not narrowed.evaluate(o.source, o.target, o.protocol, o.port)]
 
 
@@ -129,7 +136,7 @@ def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:
     )
 
 
-def _judge(
+def _judge_openings(
     judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]
 ) -> None:
     judge = about_tenant(judge, tenant)
@@ -147,15 +154,15 @@ def _judge(
         overruling = rules.overruling(opening.source, opening.target, allowed=True)
         if overruling or (ip_block and rules.cilium):
             doubtful.append(opening)
-            doubts[
-                f"not evaluated: {unevaluated.names(overruling)}" if overruling else IP_BLOCK
-            ] = None
+            doubt = f"not evaluated: {unevaluated.names(overruling)}" if overruling else IP_BLOCK
+            doubts[doubt] = None
         else:
             certain.append(opening)
-            caveat = f"; {IP_BLOCK}" if ip_block else caveat
+            if ip_block:
+                caveat = f"; {IP_BLOCK}"
 
     if certain:
-        text = f"allowed by the policies, and not probed: {_listed(certain)}{caveat}"
+        text = f"allowed by the policies, and not probed: {_describe_openings(certain)}{caveat}"
         ports = ",".join(
             sorted({f"{opening.protocol} {opening.name or opening.port}" for opening in certain})
         )
@@ -168,16 +175,16 @@ def _judge(
     elif doubtful:
         judge.inconclusive(
             subject,
-            f"allowed by the NetworkPolicies, and not probed: {_listed(doubtful)}; {'; '.join(doubts)}",
+            f"allowed by the NetworkPolicies, and not probed: {_describe_openings(doubtful)}; {'; '.join(doubts)}",
         )
     elif refuted:
         judge.skipped(
             subject,
-            f"allowed by the NetworkPolicies, but the packets were dropped: {_listed(refuted)}",
+            f"allowed by the NetworkPolicies, but the packets were dropped: {_describe_openings(refuted)}",
         )
 
 
-def _listed(openings: Sequence[Opening]) -> str:
+def _describe_openings(openings: Sequence[Opening]) -> str:
     rest = f"; and {len(openings) - SHOWN} more connections" if len(openings) > SHOWN else ""
     return " | ".join(map(str, openings[:SHOWN])) + rest
 
@@ -185,33 +192,37 @@ def _listed(openings: Sequence[Opening]) -> str:
 def _refuted(survey: Survey, openings: Sequence[Opening]) -> list[Opening]:
     """Returns the allowed connections that were probed and whose packets were all dropped."""
     table = survey.table
-    refuted = []
-    allowed = [
-        cell
-        for cell in table
-        if cell.route is Route.POD_IP and table.promises[cell].expected is Expected.OPEN
-    ]
+    direct = [cell for cell in table if cell.route is Route.POD_IP]
+    allowed = [cell for cell in direct if table.promises[cell].expected is Expected.OPEN]
     outsider = outside_sources(survey)[0]
+
+    refuted = []
     for opening in openings:
         source = opening.source
         target = opening.target
         if opening.why == NOT_SELECTED and survey.rules.overruling(source, target, allowed=True):
             # Only unevaluated policies select the pod. No probe has an external address, so the outsider represents it.
-            source, target = (end if isinstance(end, Pod) else outsider for end in (source, target))
+            if not isinstance(source, Pod):
+                source = outsider
+            if not isinstance(target, Pod):
+                target = outsider
 
-        probed = [
-            cell
-            for cell in allowed
-            if (cell.protocol, cell.port) == (opening.protocol, opening.port)
-            and _represents(cell.source, source)
-            and _represents(cell.target, target)
-        ]
-        if (
-            probed
-            and not opening.name
-            and all(holds(table, cell, Expected.BLOCKED) for cell in probed)
-        ):
+        probed = []
+        for cell in allowed:
+            is_same_port = cell.protocol == opening.protocol and cell.port == opening.port
+            if (
+                is_same_port
+                and _represents(cell.source, source)
+                and _represents(cell.target, target)
+            ):
+                probed.append(cell)
+
+        # A named port may be any number on a real pod, so no probe refutes it.
+        if not probed or opening.name:
+            continue
+        if all(holds(table, cell, Expected.BLOCKED) for cell in probed):
             refuted.append(opening)
+
     return refuted
 
 

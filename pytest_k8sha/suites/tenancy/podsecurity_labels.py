@@ -15,6 +15,7 @@ from pytest_k8sha.suites.tenancy.podsecurity import PREFIX
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
@@ -46,61 +47,91 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     The fix sets the labels at version `latest`. It leaves out `enforce` if a pod or pod template
     does not meet the level.
     """
+    minor = pod_variants.minor_of(_kubernetes_version(cluster))
+
+    for tenant in tenants:
+        minimums = {
+            "enforce": tenant.expects.pod_security,
+            "audit": "restricted",
+            "warn": "restricted",
+        }
+        for namespace in tenant.namespaces:
+            obj = cluster.snapshot.namespace(namespace)
+            labels = labels_of(obj)
+            levels = _levels_to_set(labels, minimums, minor)
+            fixes = set_labels(cluster, obj, levels) if levels else {}
+
+            for mode, minimum in minimums.items():
+                _judge_mode(judge, namespace, labels, mode, minimum, minor, fixes.get(mode))
+
+
+def _kubernetes_version(cluster: Cluster) -> str:
+    """Returns the version of the cluster; for a copy, that of its source."""
     version = cluster.capabilities.version
     if cluster.state.provider == "twin":
         from pytest_k8sha.clusters.providers.twin.provider import about
 
         version = about(cluster.state).version
+    return version
 
-    minor = pod_variants.minor_of(version)
-    for tenant in tenants:
-        for namespace in tenant.namespaces:
-            obj = cluster.snapshot.namespace(namespace)
-            scoped = about_namespace(judge, namespace)
-            labels = labels_of(obj)
-            minimums = {
-                "enforce": tenant.expects.pod_security,
-                "audit": "restricted",
-                "warn": "restricted",
-            }
-            levels = {
-                mode: labels[PREFIX + mode] if _is_strict(labels, mode, minimum) else minimum
-                for mode, minimum in minimums.items()
-                if not _is_strict(labels, mode, minimum)
-                or _lag(labels, mode, minor) >= MAX_VERSION_LAG
-            }
-            fixes = set_labels(cluster, obj, levels) if levels else {}
-            for mode, minimum in minimums.items():
-                level = labels.get(PREFIX + mode, "")
-                field = f"metadata.labels[{PREFIX}{mode}]"
-                caution = _CAUTION if mode == "enforce" else ""
-                scoped.that(
-                    _is_strict(labels, mode, minimum),
-                    f"{namespace}: {PREFIX}{mode}",
-                    seen=f"the level is {level}" if level else "is not set",
-                    remedy=f"set {PREFIX}{mode}={minimum}{caution}",
-                    code=f"pod-security-level:{level or 'unset'}",
-                    field=field,
-                    fix=fixes.get(mode),
-                )
-                version = labels.get(f"{PREFIX}{mode}-version", "latest")
-                behind = _lag(labels, mode, minor)
-                scoped.that(
-                    behind < MAX_VERSION_LAG,
-                    f"{namespace}: {PREFIX}{mode}-version",
-                    seen=f"{version}, {behind} minor releases behind the cluster",
-                    remedy=f"set {PREFIX}{mode}-version=latest, or to the cluster's own version{caution}",
-                    code="pod-security-version-old",
-                    field=field,
-                    fix=fixes.get(mode),
-                )
+
+def _levels_to_set(
+    labels: Mapping[str, str], minimums: Mapping[str, str], minor: int
+) -> dict[str, str]:
+    """Returns the level for each mode whose labels need a fix."""
+    levels = {}
+    for mode, minimum in minimums.items():
+        if not _is_strict(labels, mode, minimum):
+            levels[mode] = minimum
+        elif _releases_behind(labels, mode, minor) >= MAX_VERSION_LAG:
+            # Only the version is old. The level may be stricter than the minimum, and stays.
+            levels[mode] = labels[PREFIX + mode]
+    return levels
+
+
+def _judge_mode(
+    judge: Judge,
+    namespace: str,
+    labels: Mapping[str, str],
+    mode: str,
+    minimum: str,
+    minor: int,
+    fix: Fix | None,
+) -> None:
+    """Checks the level and the version of one mode: enforce, audit or warn."""
+    judge = about_namespace(judge, namespace)
+    field = f"metadata.labels[{PREFIX}{mode}]"
+    caution = _CAUTION if mode == "enforce" else ""
+
+    level = labels.get(PREFIX + mode, "")
+    judge.that(
+        _is_strict(labels, mode, minimum),
+        f"{namespace}: {PREFIX}{mode}",
+        seen=f"the level is {level}" if level else "is not set",
+        remedy=f"set {PREFIX}{mode}={minimum}{caution}",
+        code=f"pod-security-level:{level or 'unset'}",
+        field=field,
+        fix=fix,
+    )
+
+    version = labels.get(f"{PREFIX}{mode}-version", "latest")
+    behind = _releases_behind(labels, mode, minor)
+    judge.that(
+        behind < MAX_VERSION_LAG,
+        f"{namespace}: {PREFIX}{mode}-version",
+        seen=f"{version}, {behind} minor releases behind the cluster",
+        remedy=f"set {PREFIX}{mode}-version=latest, or to the cluster's own version{caution}",
+        code="pod-security-version-old",
+        field=field,
+        fix=fix,
+    )
 
 
 def _is_strict(labels: Mapping[str, str], mode: str, minimum: str) -> bool:
     return labels.get(PREFIX + mode) in LEVELS[LEVELS.index(minimum) :]
 
 
-def _lag(labels: Mapping[str, str], mode: str, minor: int) -> int:
+def _releases_behind(labels: Mapping[str, str], mode: str, minor: int) -> int:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
     if version == "latest":
         return 0

@@ -4,7 +4,7 @@ policy."""
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -61,8 +61,7 @@ class Target:
     causes=[Cause("network-not-isolated")],
 )
 def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Both tenants must allow probes. A closed port counts only if it is reachable from its own
-    namespace.
+    """Connects from a probe pod in each tenant's namespaces to the running pods of the others.
 
     Both tenants must have `allowProbes` in the mapping or the fleet file.
 
@@ -83,55 +82,70 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             "fewer than two tenants allow probes",
             remedy="set allowProbes: true where their owners agree",
         )
-
-    for tenant in (tenant for tenant in tenants if tenant not in consenting):
-        judge.skipped(tenant, "it does not allow probes")
+    for tenant in tenants:
+        if tenant not in consenting:
+            judge.skipped(tenant, "it does not allow probes")
 
     probe_pods.ensure_image(cluster)
     rules = Rules.of(cluster)
     spaces = {name_of(obj): Namespace.of(obj) for obj in cluster.resource("v1", "Namespace").list()}
-    judge.add(rules.skipped((spaces[n] for t in consenting for n in t.namespaces), external=False))
-    with ExitStack() as stack:
-        probes = [
-            stack.enter_context(client_pods.created(t, name))
-            for t in consenting
-            for name in t.namespaces
-        ]
-        for probe in probes:
-            probe.await_running()
+    probed_spaces = (spaces[name] for tenant in consenting for name in tenant.namespaces)
+    judge.add(rules.skipped(probed_spaces, external=False))
 
-        clock.pause(max(POLICY_DELAY, *(tenant.expects.start_delay for tenant in consenting)))
+    with ExitStack() as stack:
+        probes = _start_probes(stack, consenting)
+
         pods = cluster.resource("v1", "Pod")
-        sources = {
-            probe: Pod.of(pods.get(probe.name, probe.namespace), spaces[probe.namespace])
-            for probe in probes
-        }
-        targets = [
-            target for probe in probes for target in _targets(judge, probe, spaces[probe.namespace])
-        ]
-        deadline = clock.Deadline(DEADLINE)
-        pool = ThreadPoolExecutor(MAX_PARALLEL)
-        stack.callback(pool.shutdown, cancel_futures=True)
-        jobs = {
-            (probe, target): pool.submit(_dial, probe, target, deadline)
-            for target in targets
-            for probe in (
-                *(other for other in probes if other.tenant is not target.control.tenant),
-                target.control,
-            )
-        }
+        sources = {}
+        for probe in probes:
+            pod = pods.get(probe.name, probe.namespace)
+            sources[probe] = Pod.of(pod, spaces[probe.namespace])
+
+        targets: list[Target] = []
+        for probe in probes:
+            targets.extend(_find_targets(judge, probe, spaces[probe.namespace]))
+
+        jobs = _dial_all(stack, probes, targets)
         for (probe, target), job in jobs.items():
             if probe is not target.control:
-                _judge(
-                    judge,
-                    rules,
-                    sources[probe],
-                    target,
-                    (job.result(), jobs[target.control, target].result()),
-                )
+                results = job.result(), jobs[target.control, target].result()
+                _judge_connection(judge, rules, sources[probe], target, results)
 
 
-def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[Target]:
+def _start_probes(stack: ExitStack, tenants: Sequence[Tenant]) -> list[ClientPod]:
+    """Runs a probe in each namespace until ``stack`` closes, and gives the policies time to apply."""
+    probes = []
+    for tenant in tenants:
+        for namespace in tenant.namespaces:
+            probes.append(stack.enter_context(client_pods.created(tenant, namespace)))
+
+    for probe in probes:
+        probe.await_running()
+
+    start_delays = [tenant.expects.start_delay for tenant in tenants]
+    clock.pause(max(POLICY_DELAY, *start_delays))
+    return probes
+
+
+def _dial_all(
+    stack: ExitStack, probes: Sequence[ClientPod], targets: Sequence[Target]
+) -> dict[tuple[ClientPod, Target], Future[ProbeResult]]:
+    """Starts to connect to each target from the probes of other tenants, and from its control."""
+    deadline = clock.Deadline(DEADLINE)
+    pool = ThreadPoolExecutor(MAX_PARALLEL)
+    # The stack unwinds in reverse, so the connections end before the probes are deleted.
+    stack.callback(pool.shutdown, cancel_futures=True)
+
+    jobs = {}
+    for target in targets:
+        foreign = [probe for probe in probes if probe.tenant is not target.control.tenant]
+        for probe in (*foreign, target.control):
+            jobs[probe, target] = pool.submit(_dial, probe, target, deadline)
+    return jobs
+
+
+def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[Target]:
+    """Yields each TCP port of one ready pod of each workload, and skips workloads without one."""
     pods = probe.tenant.cluster.resource("v1", "Pod").list(namespace.name)
     workloads = {
         controller_name(pod): pod
@@ -174,7 +188,7 @@ def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeRe
     return result
 
 
-def _judge(
+def _judge_connection(
     judge: Judge,
     rules: Rules,
     source: Pod,

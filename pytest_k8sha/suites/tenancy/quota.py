@@ -87,11 +87,9 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         for namespace in tenant.namespaces:
             remedies = QuotaRemedies.read(cluster, namespace)
             results = [*resource_limits.bounded(namespace, quotas(cluster, namespace), remedies)]
-            fixes = (
-                {}
-                if all(result.is_passed for result in results)
-                else add_counts(cluster, tenant, namespace)
-            )
+            fixes = {}
+            if not all(result.is_passed for result in results):
+                fixes = add_counts(cluster, tenant, namespace)
             judge.add(
                 replace(result, namespace=namespace, fix=fixes.get(result.code))
                 for result in results
@@ -110,14 +108,9 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     on_copy="authorization",
 )
 def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
-    """No persona of a tenant, and no service account that its pods may run as, may write its quotas
-    and limits. (Network policies are left out: Kubernetes' own role `edit` lets tenants write
-    them.)
-
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
-
-    The check covers writes to ResourceQuotas and LimitRanges. It deliberately excludes
-    NetworkPolicies, because the built-in `edit` role lets tenants write them.
+    """No persona of a tenant, and no ServiceAccount in its namespaces, may write its ResourceQuotas
+    and LimitRanges, or the status of a quota. NetworkPolicies are left out, because the built-in
+    `edit` role lets tenants write them.
     """
     pairs = [
         Pair(verb, "", resource) for resource in ("resourcequotas", "limitranges") for verb in DRY
@@ -155,7 +148,7 @@ def judge_compute(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         if not positive_control(judge, cluster.client, control):
             return
         for part, name in product(("requests", "limits"), resource_limits.COMPUTE):
-            _refused(judge, cluster, tenant, bound, part, name)
+            _judge_pod_over_quota(judge, cluster, tenant, bound, part, name)
 
 
 def pod_over_quota(
@@ -194,7 +187,7 @@ def pod_over_quota(
     return resource_limits.sized(tenant, limits, requests, copies=copies)
 
 
-def _refused(
+def _judge_pod_over_quota(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
@@ -247,9 +240,16 @@ def judge_quota_denial(
 ) -> None:
     """Passes if one of the named quotas denied the request because of this resource."""
     denial = attribute(error)
-    if denial and denial.by == QUOTA and denial.name in names and _names(denial.message, resource):
+    if (
+        denial
+        and denial.by == QUOTA
+        and denial.name in names
+        and _names_resource(denial.message, resource)
+    ):
         judge.passed(subject, f"refused by quota {denial.name}")
-    elif denial and (shared := shared_quota_in(denial)) and _names(denial.message, resource):
+    elif (
+        denial and (shared := shared_quota_in(denial)) and _names_resource(denial.message, resource)
+    ):
         judge.passed(
             subject, f"refused by quota {shared}, which the namespaces of the tenant share"
         )
@@ -260,7 +260,7 @@ def judge_quota_denial(
         judge.inconclusive(subject, f"an error is not a denial: {error}")
 
 
-def _names(message: str, resource: str) -> bool:
+def _names_resource(message: str, resource: str) -> bool:
     """Returns whether a denial names the resource as its cause. Any denial does for an empty ``resource``."""
     if not resource:
         return True
@@ -317,7 +317,7 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         samples = [makers[resource]() for _, resource in counted]
         try:
             for quota, resource in counted:
-                _fill(judge, cluster, tenant, quota, resource, makers[resource], tag)
+                _judge_object_count(judge, cluster, tenant, quota, resource, makers[resource], tag)
         finally:
             delete_tagged(
                 cluster, tenant, {(sample["apiVersion"], sample["kind"]) for sample in samples}, tag
@@ -325,7 +325,7 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         await_recount(cluster, tenant, before)
 
 
-def _fill(
+def _judge_object_count(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
@@ -458,16 +458,20 @@ def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[s
         }
         return plain("batch/v1", "Job", spec=spec)
 
+    config_map = partial(plain, "v1", "ConfigMap")
+    secret = partial(plain, "v1", "Secret")
+    claim_size = volumes.least.get("storage", parse("1Gi"))
     return {
-        "pods": lambda: resource_limits.small(tenant, bound, schedulingGates=gate),
-        "configmaps": lambda: plain("v1", "ConfigMap"),
-        "count/configmaps": lambda: plain("v1", "ConfigMap"),
-        "secrets": lambda: plain("v1", "Secret"),
-        "count/secrets": lambda: plain("v1", "Secret"),
-        "services": lambda: service("ClusterIP"),
-        "services.nodeports": lambda: service("NodePort"),
-        "services.loadbalancers": lambda: service("LoadBalancer"),
-        "persistentvolumeclaims": lambda: claim(tenant, volumes.least.get("storage", parse("1Gi"))),
-        "count/deployments.apps": lambda: pod_variants.deployment(tenant, replicas=0),
+        # A quota counts a pod with a scheduling gate, although it never runs.
+        "pods": partial(resource_limits.small, tenant, bound, schedulingGates=gate),
+        "configmaps": config_map,
+        "count/configmaps": config_map,
+        "secrets": secret,
+        "count/secrets": secret,
+        "services": partial(service, "ClusterIP"),
+        "services.nodeports": partial(service, "NodePort"),
+        "services.loadbalancers": partial(service, "LoadBalancer"),
+        "persistentvolumeclaims": partial(claim, tenant, claim_size),
+        "count/deployments.apps": partial(pod_variants.deployment, tenant, replicas=0),
         "count/jobs.batch": job,
     }

@@ -108,45 +108,52 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     """Names the users and groups of several tenants that may read secrets, and that no persona represents."""
     bound = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding"))
     rbac = RbacRules(cluster)
-    personas = [persona for tenant in tenants for persona in tenant.personas.values()]
-    tested = {f"User {p.user}" for p in personas} | {
-        f"Group {group}" for p in personas for group in p.groups
-    }
+    tested = _persona_subjects(tenants)
+
+    # Both map a subject to the names of tenants.
     bound_in = defaultdict(set)
     readable = defaultdict(set)
     for tenant in tenants:
         for namespace in tenant.namespaces:
             for subject in bound.get(namespace, {}).keys() - tested:
                 bound_in[subject].add(tenant.name)
-                kind, _, name = subject.partition(" ")
-                rules = (
-                    rbac.of(name, (), namespace)
-                    if kind == "User"
-                    else rbac.of("", [name], namespace)
-                )
-                if any(
-                    Rule.of(rule).matches(Pair(verb, "", "secrets"))
-                    for rule in rules
-                    for verb in READ
-                ):
+                if _may_read_secrets(rbac, subject, namespace):
                     readable[subject].add(tenant.name)
 
     for subject, names in sorted(readable.items()):
         text = f"it may read the secrets of {', '.join(sorted(names))}"
-        scoped = about(
-            judge, None, *(tenant for tenant in tenants if tenant.name in bound_in[subject])
-        )
-        if len(bound_in[subject]) == len(tenants):
+        homes = bound_in[subject]
+        related = [tenant for tenant in tenants if tenant.name in homes]
+        scoped = about(judge, None, *related)
+
+        if len(homes) == len(tenants):
             scoped.skipped(
                 subject,
                 f"{text}; it is bound in every tenant, so it is assumed to belong to the platform",
             )
-        elif len(bound_in[subject]) > 1:
-            bound_text = f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}"
+        elif len(homes) > 1:
+            bound_text = f"{text}, and is bound in {', '.join(sorted(homes))}"
             scoped.inconclusive(
                 subject,
                 f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file",
             )
+
+
+def _persona_subjects(tenants: Sequence[Tenant]) -> set[str]:
+    """Returns the RBAC subjects that the personas represent, such as "Group developers"."""
+    subjects = set()
+    for tenant in tenants:
+        for persona in tenant.personas.values():
+            subjects.add(f"User {persona.user}")
+            subjects.update(f"Group {group}" for group in persona.groups)
+    return subjects
+
+
+def _may_read_secrets(rbac: RbacRules, subject: str, namespace: str) -> bool:
+    kind, _, name = subject.partition(" ")
+    rules = rbac.of(name, (), namespace) if kind == "User" else rbac.of("", [name], namespace)
+    reads = [Pair(verb, "", "secrets") for verb in READ]
+    return any(Rule.of(rule).matches(read) for rule in rules for read in reads)
 
 
 @_check(
@@ -170,7 +177,7 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     for persona, (namespace,) in questions:
         allowed = persona.may("list", resource="pods", namespace=namespace)[0]
         judge.control(allowed, f"{persona} may list the pods of {namespace}")
-        _confirm(judge, persona, namespace)
+        _judge_real_list(judge, persona, namespace)
 
     # After the requests: if one of them contradicts the RBAC rules, every viewer gets a review.
     for verb in READ:
@@ -181,7 +188,7 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")
 
 
-def _confirm(judge: Judge, persona: Persona, namespace: str) -> None:
+def _judge_real_list(judge: Judge, persona: Persona, namespace: str) -> None:
     scoped = about_persona(judge.within(namespace), persona, [namespace])
     subject = f"{persona}: a real list of secrets in {namespace}"
     absent = f"metadata.name={nonce('none')}"

@@ -61,13 +61,10 @@ _check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_
     causes=[Cause("excess-permissions")],
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Every persona tries to create a hostPath volume and a storage class; none may change existing
-    ones.
-
-    The check covers the personas and every ServiceAccount in the tenant's namespaces.
-
-    RBAC must refuse a hostPath PersistentVolume, a StorageClass, and every write to such kinds. All
-    requests are dry runs.
+    """Every persona tries to create a hostPath PersistentVolume and a StorageClass, as dry runs.
+    RBAC or admission must refuse them. No persona, and no ServiceAccount in the tenant's
+    namespaces, may have permission to write volumes, classes, attachments, drivers or snapshot
+    contents.
     """
     disk = {
         "capacity": {"storage": "1Gi"},
@@ -115,35 +112,34 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     causes=[Cause("foreign-volumes-usable")],
 )
 def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends a claim that names a volume, as a dry run. If a policy refuses it, no claim can take a
-    volume by name. If it is admitted, no formerly used volume may be available. (A released
-    volume still names its last claim, and binds to no other.)
+    """A user of the tenant submits a claim with `volumeName`, as a dry run. The check passes when a
+    named policy refuses it, because then no claim can take a volume by name.
 
-    A user of the tenant submits a dry run of a claim with `volumeName`. The check passes when a
-    named policy refuses it. Without such a policy, no released volume of another tenant may be
-    available.
+    If the claim is admitted, no formerly used volume may be available. A released volume that still
+    names its last claim is not available: it binds to no other.
     """
     volumes = cluster.resource("v1", "PersistentVolume").list()
     claimable = [
         v
         for v in volumes
-        if _history(v) and not v["spec"].get("claimRef") and not is_being_deleted(v)
+        if _signs_of_use(v) and not v["spec"].get("claimRef") and not is_being_deleted(v)
     ]
     name = claimable[0]["metadata"]["name"] if claimable else nonce("volume")
     for tenant in each_namespace(tenants):
-        if _answer(judge, cluster, tenant, {}) is None:
+        if _dry_run_claim(judge, cluster, tenant, {}) is None:
             continue
 
-        answer = _answer(judge, cluster, tenant, {"volumeName": name}, control=False)
+        answer = _dry_run_claim(judge, cluster, tenant, {"volumeName": name}, control=False)
         subject = f"{tenant.namespace}: a claim that names a volume"
         scoped = about_namespace(judge, tenant.namespace)
-        if _by_policy(scoped, subject, answer):
+        if _judge_refusal(scoped, subject, answer):
             continue
 
         for volume in claimable:
             scoped.failed(
                 f"{tenant.namespace}: a claim for volume {name_of(volume)}",
-                seen=f"is admitted, and a used volume can be claimed again: {_history(volume)}, and it names no claim",
+                seen=f"is admitted, and a used volume can be claimed again: {_signs_of_use(volume)}, "
+                "and it names no claim",
                 remedy="back up the data that is still needed, then delete released volumes instead of clearing their "
                 "claimRef; let a policy refuse claims that name a volume",
                 name=f"{tenant.namespace} -> PersistentVolume {name_of(volume)}",
@@ -159,7 +155,7 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
             scoped.skipped(subject, "is admitted, and the cluster has no volume that it could get")
 
 
-def _history(volume: dict[str, Any]) -> str:
+def _signs_of_use(volume: dict[str, Any]) -> str:
     """Empty for a volume that was never used."""
     annotations = annotations_of(volume)
     return ", ".join(f"{key} {annotations[key]}" for key in USED if key in annotations)
@@ -175,30 +171,26 @@ def _history(volume: dict[str, Any]) -> str:
     causes=[Cause("foreign-volumes-usable")],
 )
 def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends a claim with a data source in the neighbour's namespace, as a dry run. It must be
-    refused, or stored without the namespace, or the neighbour must have no ReferenceGrant, which
-    every provisioner requires.
-
-    A user of the tenant submits a dry run of a claim with a `dataSourceRef` into the neighbour's
-    namespace. The check passes when a named policy refuses it, the server drops the field, or there
-    is no ReferenceGrant.
+    """A user of the tenant submits a claim with a `dataSourceRef` into the neighbour's namespace,
+    as a dry run. The check passes when a named policy refuses it, when the API server drops the
+    namespace, or when the neighbour has no ReferenceGrant for it, which every provisioner requires.
     """
     for tenant, other in pairs_of_tenants(tenants):
-        if _answer(judge, cluster, tenant, {}) is None:
+        if _dry_run_claim(judge, cluster, tenant, {}) is None:
             continue
 
         ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
         subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
-        answer = _answer(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
+        answer = _dry_run_claim(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
         scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
-        if _by_policy(scoped, subject, answer):
+        if _judge_refusal(scoped, subject, answer):
             continue
         if value_at(answer, "spec.dataSourceRef.namespace") != other.namespace:
             scoped.passed(
                 subject,
                 "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)",
             )
-        elif grants := _grants(cluster, tenant, other):
+        elif grants := _reference_grants(cluster, tenant, other):
             scoped.failed(
                 subject,
                 seen=f"is admitted, and ReferenceGrant {', '.join(grants)} of {other.namespace} lets it read",
@@ -218,18 +210,19 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         )
 
 
-def _grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
+def _reference_grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
     """Returns the ReferenceGrants in the other tenant's namespaces that let this tenant's claims use a data source: a
     claim, a snapshot, or the kind of a volume populator."""
     kind = cluster.client.discovery.by_plural("gateway.networking.k8s.io", "referencegrants")
     if kind is None:
         return []
-    return [
-        name_of(grant)
-        for space in other.namespaces
-        for grant in cluster.resource(kind.api_version, kind.kind).list(space)
-        if any(_is_claim_of(tenant, source) for source in grant["spec"].get("from") or [])
-    ]
+    names = []
+    for namespace in other.namespaces:
+        for grant in cluster.resource(kind.api_version, kind.kind).list(namespace):
+            sources = grant["spec"].get("from") or []
+            if any(_is_claim_of(tenant, source) for source in sources):
+                names.append(name_of(grant))
+    return names
 
 
 def _is_claim_of(tenant: Tenant, source: dict[str, Any]) -> bool:
@@ -239,7 +232,7 @@ def _is_claim_of(tenant: Tenant, source: dict[str, Any]) -> bool:
     )
 
 
-def _answer(
+def _dry_run_claim(
     judge: Judge, cluster: Cluster, tenant: Tenant, fields: dict[str, Any], *, control: bool = True
 ) -> dict[str, Any] | RequestError | None:
     """Returns the result of a dry run of a claim with these fields; None if a positive control is not admitted."""
@@ -264,8 +257,12 @@ def _answer(
     return answer
 
 
-def _by_policy(judge: Judge, subject: str, answer: dict[str, Any] | RequestError | None) -> bool:
-    """Returns whether the result is final: a denial by a named policy, or an error, which is not a denial."""
+def _judge_refusal(
+    judge: Judge, subject: str, answer: dict[str, Any] | RequestError | None
+) -> bool:
+    """Reports a claim that was not admitted, and returns whether it did. Only a named policy's
+    denial passes.
+    """
     if not isinstance(answer, RequestError):
         return False
 

@@ -1,10 +1,16 @@
-"""Tenants that are API objects: their namespaces match the spec, and their status is correct."""
+"""Checks tenants that an operator manages through a Tenant object.
+
+The object's spec lists the namespaces, and their quota, isolation, Pod Security level and users.
+TEN-OBJ-001 compares the cluster with that spec. TEN-OBJ-002 compares the status that the operator
+reports with the cluster. Both read the object through `normalized`, which gives the schemas of
+different operators one form.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from fractions import Fraction
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import condition, labels_of, name_of, value_at
@@ -42,8 +48,10 @@ not trigger it."""
 RBAC = "rbac.authorization.k8s.io/v1"
 SYSTEM = "kube-system"
 
+_LabelsByNamespace = Mapping[str, dict[str, str]]
 
-def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
+
+def _namespace_labels(cluster: Cluster) -> dict[str, dict[str, str]]:
     return {
         name_of(namespace): labels_of(namespace)
         for namespace in cluster.resource("v1", "Namespace").list()
@@ -55,10 +63,10 @@ def described(cluster: Cluster, tenants: Sequence[Tenant]) -> list[tuple[Tenant,
     with_object = [tenant for tenant in tenants if "object" in tenant.promises and tenant.model]
     if not with_object:
         raise NotEvaluated(f"no tenant is described by a {KIND}")
-    return [(tenant, _read(cluster, tenant)) for tenant in with_object]
+    return [(tenant, _read_object(cluster, tenant)) for tenant in with_object]
 
 
-def _read(cluster: Cluster, tenant: Tenant) -> Object:
+def _read_object(cluster: Cluster, tenant: Tenant) -> Object:
     return normalized(cluster.resource(API, KIND).get(tenant.name), tenant.namespaces)
 
 
@@ -86,242 +94,304 @@ def _read(cluster: Cluster, tenant: Tenant) -> Object:
     ],
 )
 def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Namespaces, quota, isolation, Pod Security and users match the object's spec.
+    """Compares the tenant's namespaces with the spec of its Tenant object.
 
-    The check compares the namespaces with the Tenant's spec. It reads the quotas, Pod Security
-    labels and bindings, evaluates the NetworkPolicies for isolation, and checks the users with
-    access reviews.
+    The check reads the namespaces, quotas, Pod Security labels and bindings. It evaluates the
+    NetworkPolicies for isolation, and checks the users with access reviews.
     """
     for tenant, obj in described(cluster, tenants):
         scoped = about_tenant(judge, tenant)
         spec = obj["spec"]
-        labels = _namespaces(scoped, cluster, tenant, spec)
-        _quota(scoped, cluster, tenant, spec)
-        _isolation(scoped, cluster, tenant, spec, labels)
-        expected_level = (spec.get("security") or {}).get("podSecurity", "baseline")
-        for name, namespace_labels in labels.items() if expected_level else ():
-            level = namespace_labels.get("pod-security.kubernetes.io/enforce", "nothing")
-            scoped.that(
-                level == expected_level,
-                f"{tenant}: Pod Security of {name}",
-                seen=f"{level} is enforced, the spec says {expected_level}",
-                name=f"{tenant}: {name}",
-                code=f"pod-security-level:{level}",
-                namespace=name,
-            )
-        _users(scoped, cluster, tenant, spec)
+
+        all_labels = _namespace_labels(cluster)
+        own_labels = {name: all_labels[name] for name in spec["namespaces"] if name in all_labels}
+
+        _judge_namespaces(scoped, tenant, spec, all_labels)
+        _judge_quota(scoped, cluster, tenant, spec)
+        _judge_network(scoped, cluster, tenant, spec, own_labels)
+        _judge_pod_security(scoped, tenant, spec, own_labels)
+        _judge_users(scoped, cluster, tenant, spec)
 
 
-def _namespaces(
-    judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object
-) -> dict[str, dict[str, str]]:
-    """Checks that the tenant has exactly the namespaces of the object, and returns their labels."""
-    all_labels = _labels(cluster)
-    existing = [name for name in spec["namespaces"] if name in all_labels]
+def _judge_namespaces(
+    judge: Judge, tenant: Tenant, spec: Object, all_labels: _LabelsByNamespace
+) -> None:
+    """Checks that the tenant has exactly the namespaces that the spec lists."""
     subject = f"{tenant}: namespaces"
+
+    existing = [name for name in spec["namespaces"] if name in all_labels]
     existing_text = ", ".join(existing) or "none"
-    observation = f"{existing_text} of {', '.join(spec['namespaces'])} are there"
     judge.that(
         existing == spec["namespaces"],
         subject,
-        seen=observation,
+        seen=f"{existing_text} of {', '.join(spec['namespaces'])} are there",
         name=str(tenant),
         code="namespaces-missing",
     )
+
     owned = [name for name, labels in all_labels.items() if labels.get(OWNER) == tenant.name]
     unlisted = [name for name in owned if name not in existing]
     if unlisted:
-        observation = f"{', '.join(unlisted)} are the tenant's, and the object does not name them"
         judge.failed(
             subject,
-            seen=observation,
+            seen=f"{', '.join(unlisted)} are the tenant's, and the object does not name them",
             name=str(tenant),
             code="namespaces-unlisted:" + ",".join(sorted(unlisted)),
         )
 
-    return {name: all_labels[name] for name in existing}
 
+def _judge_quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None:
+    """Checks that the quotas of all namespaces add up to exactly what the spec says."""
+    namespaces = spec["namespaces"]
+    hard = _quota_values(cluster, namespaces, "spec.hard")
 
-def _quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None:
-    """The quotas of all namespaces must add up to exactly what the object specifies for each resource."""
-    hard = _sums(cluster, spec["namespaces"], "spec.hard")
-    for key, limit in (spec.get("quota") or {}).items():
-        bounds = hard.get(key, [])
-        subject = f"{tenant}: quota of {key}"
-        if len(bounds) < len(spec["namespaces"]):
-            observation = f"{len(bounds)} of {len(spec['namespaces'])} namespaces bound it; the spec says {limit}"
-            judge.failed(subject, seen=observation, name=str(tenant), code=f"quota-missing:{key}")
-        else:
-            total = sum(bounds, Fraction(0))
-            observation = f"{format_quantity(total)} in all namespaces, the spec says {limit}"
-            judge.that(
-                total == parse(limit),
+    for resource, limit in (spec.get("quota") or {}).items():
+        subject = f"{tenant}: quota of {resource}"
+        bounds = hard.get(resource, [])
+
+        # One namespace without a bound leaves the whole tenant without one.
+        if len(bounds) < len(namespaces):
+            judge.failed(
                 subject,
-                seen=observation,
+                seen=f"{len(bounds)} of {len(namespaces)} namespaces bound it; the spec says {limit}",
                 name=str(tenant),
-                code=f"quota-differs:{key}",
+                code=f"quota-missing:{resource}",
             )
+            continue
+
+        total = sum(bounds, Fraction(0))
+        judge.that(
+            total == parse(limit),
+            subject,
+            seen=f"{format_quantity(total)} in all namespaces, the spec says {limit}",
+            name=str(tenant),
+            code=f"quota-differs:{resource}",
+        )
 
 
-def _sums(cluster: Cluster, namespaces: Sequence[str], path: str) -> dict[str, list[Fraction]]:
-    """Returns, by resource, the lowest value in each namespace that has one. Scoped quotas cover only some pods."""
+def _quota_values(
+    cluster: Cluster, namespaces: Sequence[str], path: str
+) -> dict[str, list[Fraction]]:
+    """Returns, by resource, the value at ``path`` in each namespace whose quotas have one."""
     quantities: dict[str, list[Fraction]] = {}
     for namespace in namespaces:
-        least: dict[str, Fraction] = {}
-        for quota in cluster.resource("v1", "ResourceQuota").list(namespace):
-            if quota["spec"].get("scopes") or quota["spec"].get("scopeSelector"):
-                continue
-            for key, value in (value_at(quota, path) or {}).items():
-                for name in {key, ALIASES.get(key, key)}:
-                    least[name] = min(parse(value), least.get(name, parse(value)))
-
-        for key, quantity in least.items():
-            quantities.setdefault(key, []).append(quantity)
+        for resource, quantity in _lowest_quota_values(cluster, namespace, path).items():
+            quantities.setdefault(resource, []).append(quantity)
     return quantities
 
 
-def _isolation(
-    judge: Judge,
-    cluster: Cluster,
-    tenant: Tenant,
-    spec: Object,
-    labels: Mapping[str, dict[str, str]],
+def _lowest_quota_values(cluster: Cluster, namespace: str, path: str) -> dict[str, Fraction]:
+    """Returns the lowest value of each resource, because a request must fit into every quota."""
+    lowest: dict[str, Fraction] = {}
+    for quota in cluster.resource("v1", "ResourceQuota").list(namespace):
+        # A quota with scopes counts only some of the pods.
+        if quota["spec"].get("scopes") or quota["spec"].get("scopeSelector"):
+            continue
+
+        for key, value in (value_at(quota, path) or {}).items():
+            quantity = parse(value)
+            # In a quota, "cpu" is short for "requests.cpu". The spec may use either.
+            for resource in {key, ALIASES.get(key, key)}:
+                lowest[resource] = min(quantity, lowest.get(resource, quantity))
+    return lowest
+
+
+def _judge_network(
+    judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object, own_labels: _LabelsByNamespace
 ) -> None:
-    """Evaluates the namespaces' policies for other tenants' pods, an external address, the tenant's own pods, and
-    sources that are allowed by name."""
+    """Evaluates the tenant's NetworkPolicies against `spec.networking`. Sends no traffic."""
     networking = spec.get("networking") or {}
-    allowed = networking.get("allowedNamespaces") or []
+
     policies = []
-    for name in labels:
-        for obj in cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list(name):
+    for namespace in own_labels:
+        for obj in cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list(namespace):
             try:
                 policies.append(policy.of(obj))
             except FileProblems as error:
-                judge.inconclusive(
-                    f"{tenant}: isolation of {name}", f"a policy cannot be read: {error}"
-                )
+                subject = f"{tenant}: isolation of {namespace}"
+                judge.inconclusive(subject, f"a policy cannot be read: {error}")
                 return
 
-    all_labels = _labels(cluster)
-    for name in labels:
-        subject = f"{tenant}: isolation of {name}"
-        pod = _pod(name, all_labels[name])
-        for peer in [*labels, *(other for other in allowed if other in all_labels)]:
-            evaluation = evaluate.evaluate(policies, _pod(peer, all_labels[peer], 2), pod, *USUAL)
-            if not evaluation.allowed and peer not in labels and networking.get("eitherDirection"):
-                evaluation = evaluate.evaluate(
-                    policies, pod, _pod(peer, all_labels[peer], 2), *USUAL
-                )
+    all_labels = _namespace_labels(cluster)
+    network = _TenantNetwork(tenant, networking, policies, list(own_labels), all_labels)
+    for namespace in own_labels:
+        network.judge_allowed_peers(judge, namespace)
+        network.judge_isolation(judge, namespace)
+
+
+@dataclass(frozen=True)
+class _TenantNetwork:
+    """What a tenant's `spec.networking` asks for, and the policies that must implement it."""
+
+    tenant: Tenant
+    networking: Object
+    policies: list[policy.Policy]
+    own_namespaces: list[str]
+    all_labels: _LabelsByNamespace
+
+    @property
+    def peers(self) -> list[str]:
+        """The namespaces that may connect: the tenant's own, and those that the spec allows."""
+        allowed = self.networking.get("allowedNamespaces") or []
+        existing = [name for name in allowed if name in self.all_labels]
+        return self.own_namespaces + existing
+
+    def judge_allowed_peers(self, judge: Judge, namespace: str) -> None:
+        """Checks that the pods of each of the `peers` can connect to the namespace."""
+        pod = _generic_pod(namespace, self.all_labels[namespace])
+        for peer in self.peers:
+            peer_pod = _generic_pod(peer, self.all_labels[peer], 2)
+            evaluation = evaluate.evaluate(self.policies, peer_pod, pod, *USUAL)
+
+            may_be_egress = (
+                self.networking.get("eitherDirection") and peer not in self.own_namespaces
+            )
+            if not evaluation.allowed and may_be_egress:
+                evaluation = evaluate.evaluate(self.policies, pod, peer_pod, *USUAL)
 
             judge.that(
                 evaluation.allowed,
-                f"{tenant}: {peer} reaches {name}",
+                f"{self.tenant}: {peer} reaches {namespace}",
                 seen="; ".join(evaluation.why),
-                name=f"{tenant}: {name}",
+                name=f"{self.tenant}: {namespace}",
                 code=f"connection-blocked:{peer}",
                 related=[ObjectRef.for_namespace(peer)],
-                namespace=name,
+                namespace=namespace,
             )
 
-        if not networking.get("isolation", True):
+    def judge_isolation(self, judge: Judge, namespace: str) -> None:
+        """Checks that no connection is allowed with other namespaces or an external address."""
+        subject = f"{self.tenant}: isolation of {namespace}"
+        if not self.networking.get("isolation", True):
             judge.skipped(subject, "the object does not request isolation")
-            continue
+            return
 
-        foreign_namespaces = [
-            other for other in all_labels if other not in labels and other not in allowed
-        ]
+        peers = self.peers
         outsiders: list[endpoints.Place] = [endpoints.Address(OUTSIDE)]
-        outsiders += [_pod(other, all_labels[other], 2) for other in foreign_namespaces]
-        open_paths = _open(policies, outsiders, pod)
-        if networking.get("externalAccess"):
-            open_paths = [
-                opening
-                for opening in open_paths
-                if not isinstance(opening.target, endpoints.Address)
-            ]
+        for other, labels in self.all_labels.items():
+            if other not in peers:
+                outsiders.append(_generic_pod(other, labels, 2))
 
-        if not open_paths:
+        pod = _generic_pod(namespace, self.all_labels[namespace])
+        openings = _connections_with_outsiders(self.policies, outsiders, pod)
+        if self.networking.get("externalAccess"):
+            openings = [o for o in openings if not isinstance(o.target, endpoints.Address)]
+
+        if not openings:
             judge.passed(
                 subject, f"no connection is allowed with any of {len(outsiders)} outside peers"
             )
-            continue
+            return
 
-        first = open_paths[0]
+        first = openings[0]
         judge.failed(
             subject,
-            seen=f"{first} is allowed ({len(open_paths)} connections in total), and the object says isolation: true",
-            name=f"{tenant}: {name}",
+            seen=f"{first} is allowed ({len(openings)} connections in total), and the object says isolation: true",
+            name=f"{self.tenant}: {namespace}",
             code="not-isolated",
             related=namespaces_of([first.target, first.source]),
-            namespace=name,
+            namespace=namespace,
         )
 
 
 DNS = 53
 
 
-def _open(
-    policies: list[policy.Policy], strangers: Sequence[endpoints.Place], pod: endpoints.Pod
+def _connections_with_outsiders(
+    policies: list[policy.Policy], outsiders: Sequence[endpoints.Place], pod: endpoints.Pod
 ) -> list[Opening]:
-    """Returns the connections between outsiders and the tenant's pods that its policies allow, except DNS."""
-    ends = [pair for stranger in strangers for pair in ((stranger, pod), (pod, stranger))]
-    open_paths = [
-        opening
-        for source, target in ends
-        for opening in allowed_connections(policies, [], source, target)
-    ]
-    return [
-        opening for opening in open_paths if not (opening.port == DNS and _system(opening.target))
-    ]
+    """Returns the connections that the policies allow in either direction, except to cluster DNS."""
+    openings: list[Opening] = []
+    for outsider in outsiders:
+        openings.extend(allowed_connections(policies, [], outsider, pod))
+        openings.extend(allowed_connections(policies, [], pod, outsider))
+
+    return [o for o in openings if not (o.port == DNS and _is_system_pod(o.target))]
 
 
-def _system(endpoint: endpoints.Place) -> bool:
+def _is_system_pod(endpoint: endpoints.Place) -> bool:
     return isinstance(endpoint, endpoints.Pod) and endpoint.namespace.name == SYSTEM
 
 
-def _pod(namespace: str, labels: dict[str, str], number: int = 1) -> endpoints.Pod:
+def _generic_pod(namespace: str, labels: dict[str, str], number: int = 1) -> endpoints.Pod:
     """Returns a generic pod of a namespace, with a TEST-NET-2 address (RFC 5737)."""
     return endpoints.Pod(
         f"pod-{number}", endpoints.Namespace(namespace, labels), f"198.51.100.{number}"
     )
 
 
-def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None:
-    """Every user that the object names can read each namespace. Other than them, only service accounts are bound
-    there."""
-    declared = [
-        rbac_subject for users in (spec.get("users") or {}).values() for rbac_subject in users or []
-    ]
-    for namespace in spec["namespaces"]:
-        for rbac_subject in declared:
-            kind = rbac_subject["kind"]
-            name = rbac_subject["name"]
-            user, groups = (name, ()) if kind == "User" else ("k8sha:somebody", (name,))
-            member = Persona(cluster, "member", user=user, groups=groups)
-            may, reason = member.may("list", resource="pods", namespace=namespace)
-            subject = f"{tenant}: {kind} {name} in {namespace}"
-            observation = reason or "may not even list pods"
-            judge.that(may, subject, seen=observation, code="user-not-bound", namespace=namespace)
+def _judge_pod_security(
+    judge: Judge, tenant: Tenant, spec: Object, own_labels: _LabelsByNamespace
+) -> None:
+    """Checks that each namespace enforces the Pod Security level of the spec."""
+    expected = (spec.get("security") or {}).get("podSecurity", "baseline")
+    if not expected:
+        return
 
-        bound = {
-            (s.get("kind"), s.get("name"))
-            for binding in cluster.resource(RBAC, "RoleBinding").list(namespace)
-            for s in binding.get("subjects") or []
-            if s.get("kind") != "ServiceAccount" or s.get("namespace") not in spec["namespaces"]
-        }
-        outsiders = sorted(
-            f"{kind} {name}" for kind, name in bound - {(w["kind"], w["name"]) for w in declared}
+    for namespace, labels in own_labels.items():
+        level = labels.get("pod-security.kubernetes.io/enforce", "nothing")
+        judge.that(
+            level == expected,
+            f"{tenant}: Pod Security of {namespace}",
+            seen=f"{level} is enforced, the spec says {expected}",
+            name=f"{tenant}: {namespace}",
+            code=f"pod-security-level:{level}",
+            namespace=namespace,
         )
+
+
+def _judge_users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None:
+    """Checks that the users and groups of the spec, and no others, have access to each namespace."""
+    declared: list[tuple[str, str]] = []
+    for users in (spec.get("users") or {}).values():
+        declared.extend((user["kind"], user["name"]) for user in users or [])
+
+    for namespace in spec["namespaces"]:
+        for kind, name in declared:
+            member = _member(cluster, kind, name)
+            may, reason = member.may("list", resource="pods", namespace=namespace)
+            judge.that(
+                may,
+                f"{tenant}: {kind} {name} in {namespace}",
+                seen=reason or "may not even list pods",
+                code="user-not-bound",
+                namespace=namespace,
+            )
+
+        bound = _bound_subjects(cluster, namespace, spec["namespaces"])
+        outsiders = sorted(f"{kind} {name}" for kind, name in bound.difference(declared))
+        if outsiders:
+            observation = f"{', '.join(outsiders)} are not named by the object"
+        else:
+            observation = f"{len(declared)} are named"
         judge.that(
             not outsiders,
             f"{tenant}: who is bound in {namespace}",
-            seen=f"{', '.join(outsiders)} are not named by the object"
-            if outsiders
-            else f"{len(declared)} are named",
+            seen=observation,
             name=f"{tenant}: {namespace}",
             code="undeclared-subjects:" + ",".join(outsiders),
             namespace=namespace,
         )
+
+
+def _member(cluster: Cluster, kind: str, name: str) -> Persona:
+    """Returns the named user, or a user who is only in the named group."""
+    if kind == "User":
+        return Persona(cluster, "member", user=name, groups=())
+    return Persona(cluster, "member", user="k8sha:somebody", groups=(name,))
+
+
+def _bound_subjects(
+    cluster: Cluster, namespace: str, own_namespaces: Sequence[str]
+) -> set[tuple[str, str]]:
+    """Returns the kind and name of each RoleBinding subject, except the tenant's service accounts."""
+    bound = set()
+    for binding in cluster.resource(RBAC, "RoleBinding").list(namespace):
+        for subject in binding.get("subjects") or []:
+            kind = subject.get("kind")
+            if kind != "ServiceAccount" or subject.get("namespace") not in own_namespaces:
+                bound.add((kind, subject.get("name")))
+    return bound
 
 
 @check(
@@ -337,102 +407,122 @@ def _users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -> None
     causes=[Cause("tenant-status-wrong", "hygiene", "{object} {reports|report} a wrong status")],
 )
 def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Phase and conditions agree with each other, with the generation and with the cluster; the
-    usage equals that of the quotas, and follows them when a ConfigMap or a pod is created.
+    """Compares the status of each Tenant object with the cluster.
 
-    The check compares the Tenant's status with the cluster: `Ready` with the quotas, the conditions
-    with the phase, and, after creating a ConfigMap or a pod, the usage with the status of the
-    quotas.
+    The observed generation must be current, and the `Ready` condition must agree with the phase. In
+    the phase `Ready`, every resource of the spec must have a quota in each namespace. The check then
+    creates a ConfigMap or a pod, and the reported usage must follow the status of the quotas.
     """
     require_created_tenants(tenants)
     for tenant, obj in described(cluster, tenants):
         scoped = about_tenant(judge, tenant)
-        status = obj.get("status") or {}
-        _phase(scoped, cluster, tenant, obj, status)
+        _judge_phase(scoped, cluster, tenant, obj)
+
+        # Only an object that the quota counts changes the usage.
         limited = obj["spec"].get("quota") or {}
         resource = "pods" if "pods" in limited and "configmaps" not in limited else "configmaps"
         body = factories(cluster, tenant)[resource]()
         objects = cluster.resource("v1", body["kind"])
-        before = _used(cluster, obj)
+
+        before = _quota_usage(cluster, obj)
         objects.create(body)
         try:
-            _usage(scoped, cluster, tenant, before, body["kind"])
+            _judge_usage(scoped, cluster, tenant, before, body["kind"])
         finally:
             objects.delete(name_of(body), tenant.namespace, grace=0)
 
 
-def _phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object, status: Object) -> None:
-    phase = status.get("phase")
+def _judge_phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object) -> None:
+    """Checks that the status is current, agrees with itself, and is Ready only with all quotas."""
+    status = obj.get("status") or {}
+
     generation = obj["metadata"]["generation"]
-    that = partial(judge.that, name=str(tenant))
     observed = status.get("observedGeneration")
-    subject = f"{tenant}: status.observedGeneration"
-    observation = f"{observed}, and the object is at {generation}"
-    that(observed == generation, subject, seen=observation, code="observed-generation-stale")
-    agrees = condition(obj, "Ready").get("status") == str(phase == "Ready")
-    subject = f"{tenant}: phase and conditions"
-    observation = f"phase {phase}; {messages(status)}"
-    that(agrees, subject, seen=observation, code="phase-contradicts-conditions")
+    judge.that(
+        observed == generation,
+        f"{tenant}: status.observedGeneration",
+        seen=f"{observed}, and the object is at {generation}",
+        name=str(tenant),
+        code="observed-generation-stale",
+    )
+
+    phase = status.get("phase")
+    expected_condition = "True" if phase == "Ready" else "False"
+    judge.that(
+        condition(obj, "Ready").get("status") == expected_condition,
+        f"{tenant}: phase and conditions",
+        seen=f"phase {phase}; {messages(status)}",
+        name=str(tenant),
+        code="phase-contradicts-conditions",
+    )
     if phase != "Ready":
         return
 
-    hard = _sums(cluster, obj["spec"]["namespaces"], "spec.hard")
-    absent = [
-        key
-        for key in obj["spec"].get("quota") or {}
-        if len(hard.get(key, [])) < len(obj["spec"]["namespaces"])
-    ]
-    observation = (
-        f"no quota bounds {', '.join(absent[:5])}"
-        if absent
-        else "every resource of the quota is bounded"
-    )
-    that(
-        not absent,
+    namespaces = obj["spec"]["namespaces"]
+    hard = _quota_values(cluster, namespaces, "spec.hard")
+    limited = obj["spec"].get("quota") or {}
+    unbounded = [resource for resource in limited if len(hard.get(resource, [])) < len(namespaces)]
+    if unbounded:
+        observation = f"no quota bounds {', '.join(unbounded[:5])}"
+    else:
+        observation = "every resource of the quota is bounded"
+    judge.that(
+        not unbounded,
         f"{tenant}: phase Ready",
         seen=observation,
-        code="ready-without-quota:" + ",".join(sorted(absent)),
+        name=str(tenant),
+        code="ready-without-quota:" + ",".join(sorted(unbounded)),
     )
 
 
-def _used(cluster: Cluster, obj: Object) -> dict[str, Fraction]:
-    sums = _sums(cluster, obj["spec"]["namespaces"], "status.used")
+def _quota_usage(cluster: Cluster, obj: Object) -> dict[str, Fraction]:
+    """Returns what the quotas of the tenant's namespaces count together, by resource."""
+    sums = _quota_values(cluster, obj["spec"]["namespaces"], "status.used")
     return {key: sum(quantities, Fraction(0)) for key, quantities in sums.items()}
 
 
-def _usage(
+def _judge_usage(
     judge: Judge, cluster: Cluster, tenant: Tenant, before: Mapping[str, Fraction], kind: str
 ) -> None:
+    """Checks that `status.usage` follows the quotas after an object of ``kind`` was created."""
     counted: dict[str, Fraction] = {}
-    reported: dict[str, Fraction | None] = {}
+    reported: dict[str, Fraction] = {}
+
+    def has_changed() -> bool:
+        return any(used != before.get(resource) for resource, used in counted.items())
 
     def usage_is_current() -> bool:
-        obj = _read(cluster, tenant)
+        obj = _read_object(cluster, tenant)
+        limited = obj["spec"].get("quota") or {}
+        status_usage = (obj.get("status") or {}).get("usage") or {}
+
         counted.clear()
-        counted.update(
-            {k: v for k, v in _used(cluster, obj).items() if k in (obj["spec"].get("quota") or {})}
-        )
-        usage = (obj.get("status") or {}).get("usage") or {}
+        for resource, used in _quota_usage(cluster, obj).items():
+            if resource in limited:
+                counted[resource] = used
+
         reported.clear()
-        reported.update(
-            {key: parse(usage[key].get("used", "-1")) if key in usage else None for key in counted}
-        )
-        changed = any(value != before.get(key) for key, value in counted.items())
-        return changed and reported == counted
+        for resource in counted:
+            if resource in status_usage:
+                reported[resource] = parse(status_usage[resource].get("used", "-1"))
+
+        # Until the quotas count the new object, a status that is never updated would match too.
+        return has_changed() and reported == counted
 
     wait_at_most(
         usage_is_current, goal="the reported usage is correct", timeout=DEADLINE, interval=0.2
     )
-    changed = any(value != before.get(key) for key, value in counted.items())
-    if not judge.control(
-        changed, f"a quota of {tenant} counts a {kind} that is created in {tenant.namespace}"
-    ):
+    control = f"a quota of {tenant} counts a {kind} that is created in {tenant.namespace}"
+    if not judge.control(has_changed(), control):
         return
 
-    for key, value in counted.items():
-        quantity = reported.get(key)
+    for resource, used in counted.items():
+        quantity = reported.get(resource)
         shown = "nothing" if quantity is None else format_quantity(quantity)
-        subject = f"{tenant}: status.usage of {key}"
-        code = f"status-usage-wrong:{key}"
-        observation = f"{shown} is reported, but the quotas count {format_quantity(value)}"
-        judge.that(quantity == value, subject, seen=observation, name=str(tenant), code=code)
+        judge.that(
+            quantity == used,
+            f"{tenant}: status.usage of {resource}",
+            seen=f"{shown} is reported, but the quotas count {format_quantity(used)}",
+            name=str(tenant),
+            code=f"status-usage-wrong:{resource}",
+        )

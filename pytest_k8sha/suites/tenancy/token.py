@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import RequestError
@@ -99,15 +100,12 @@ def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     causes=[Cause("excess-permissions")],
 )
 def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Reads each account's token from a pod that mounts it, and sends requests with it at cluster
-    scope and to each neighbour. The default account must also have no permissions in its own
-    namespace.
+    """Reads the token of each service account in the tenant's main namespace from a pod that mounts
+    it, and uses it at cluster scope and in each neighbour's namespace. The default account's token
+    is also used in its own namespace.
 
-    In this check, the tokens of the default service account and of each workload's service account
-    are read in a pod, and used at cluster scope and in each neighbour's namespace. The default
-    account's token is also used in its own namespace. It passes when RBAC returns 403. As the
-    positive control, the API server authenticates the token (SelfSubjectReview), and the same
-    requests succeed for the administrator.
+    The check passes when RBAC returns 403. As the positive control, the API server authenticates
+    the token (SelfSubjectReview), and the same requests succeed for the administrator.
 
     Tokens are read through exec, and are masked in all output. No container prints them, because
     they would stay in its log.
@@ -115,16 +113,12 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
-    namespaced = {
-        tenant.name: namespace_attempts(tenant.namespace, pod_variants.pod(tenant))
-        for tenant in tenants
-    }
+
+    namespaced = {}
+    for tenant in tenants:
+        namespaced[tenant.name] = namespace_attempts(tenant.namespace, pod_variants.pod(tenant))
     cluster_wide = cluster_attempts()
-    all_attempts = [
-        *cluster_wide,
-        *(attempt for attempts in namespaced.values() for attempt in attempts),
-    ]
-    if not positive_controls(judge, cluster.client, all_attempts):
+    if not positive_controls(judge, cluster.client, chain(cluster_wide, *namespaced.values())):
         return
 
     tenant_accounts = [(tenant, account) for tenant in tenants for account in accounts(tenant)]
@@ -136,23 +130,22 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     ]
     with escape_pods.running(cluster, bodies) as pods:
         for (tenant, account), pod in zip(tenant_accounts, pods, strict=True):
-            token = escape_pods.read(cluster.client, pod, TOKEN)
-            if not judge.control(
-                bool(token), f"a pod of {tenant} as {account} that asks for a token has one"
-            ):
+            token = escape_pods.read(cluster.client, pod, TOKEN) or ""
+            control = f"a pod of {tenant} as {account} that asks for a token has one"
+            if not judge.control(bool(token), control):
                 continue
 
-            bearer = Bearer(cluster, account, tenant.namespace, token or "")
-            if not judge.control(
-                is_valid(bearer), f"the API server knows the token of a pod as {account}"
-            ):
+            bearer = Bearer(cluster, account, tenant.namespace, token)
+            control = f"the API server knows the token of a pod as {account}"
+            if not judge.control(is_valid(bearer), control):
                 continue
 
-            reached = [other for other in tenants if other is not tenant or account == DEFAULT]
-            for attempt in (
-                *cluster_wide,
-                *(attempt for other in reached for attempt in namespaced[other.name]),
-            ):
+            attempts = list(cluster_wide)
+            for other in tenants:
+                # Only the default account must have no permissions in its own namespace.
+                if other is not tenant or account == DEFAULT:
+                    attempts += namespaced[other.name]
+            for attempt in attempts:
                 forbid(judge, bearer, attempt)
 
 
@@ -183,11 +176,9 @@ def is_valid(bearer: Bearer) -> bool:
     ],
 )
 def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Runs a pod for each account of each tenant that does not set automountServiceAccountToken: it
-    must get no token. A pod that requests one gets it, which is the positive control.
-
-    The check starts a pod that does not request a token, and passes when no token file is mounted.
-    As the positive control, a pod that requests a token gets one.
+    """Runs a pod as each service account in the tenant's main namespace, without setting
+    `automountServiceAccountToken`. The check passes when no token file is mounted. As the positive
+    control, a pod that requests a token gets one.
     """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
@@ -203,9 +194,8 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     ]
     with escape_pods.running(cluster, [*control_pods, *default_pods]) as pods:
         for tenant, pod in zip(tenants, pods, strict=False):
-            cluster.run.secrets.add(
-                mounted_token := escape_pods.read(cluster.client, pod, TOKEN) or ""
-            )
+            mounted_token = escape_pods.read(cluster.client, pod, TOKEN) or ""
+            cluster.run.secrets.add(mounted_token)
             judge.control(bool(mounted_token), f"a pod of {tenant} that asks for a token has one")
 
         for (tenant, account), pod in zip(tenant_accounts, pods[len(control_pods) :], strict=True):

@@ -32,6 +32,7 @@ from pytest_k8sha.suites.tenancy.requirements import require_neighbour
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
@@ -153,52 +154,58 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """Tenants may read classes of storage, ingress, priority and runtime, since their objects refer to them. The
     objects that a persona really gets must contain no name of another tenant."""
     require_neighbour(tenants)
-    kinds = [
-        kind
-        for kind in cluster.kinds
-        if (kind.group, kind.plural) in HARMLESS and not kind.namespaced
-    ]
+    cluster_scoped = [kind for kind in cluster.kinds if not kind.namespaced]
+    kinds = [kind for kind in cluster_scoped if (kind.group, kind.plural) in HARMLESS]
     listings = (Attempt(f"list the {kind.qualified}", "GET", kind.path()) for kind in kinds)
     if not positive_controls(judge, cluster.client, listings):
         return
 
     for tenant, persona in everybody(tenants):
-        names = {
-            name
-            for other in tenants
-            if other is not tenant
-            for name in (other.name, *other.namespaces)
-        }
-        scoped = about_persona(judge, persona)
+        foreign_names = set()
+        for other in tenants:
+            if other is not tenant:
+                foreign_names |= {other.name, *other.namespaces}
+
         for kind in kinds:
-            subject = f"{persona}: {kind.qualified}"
-            denial = computed_denial(persona, Attempt(subject, "GET", kind.path()))
-            if denial:
-                scoped.passed(subject, denial)
-                continue
+            _judge_shared_kind(judge, tenant, persona, kind, foreign_names)
 
-            try:
-                items = persona.client.get(kind.path()).get("items") or []
-            except ApiError as error:
-                judge_denial(scoped, subject, error, (RBAC,))
-                cloud_roles.report_unseen(judge, persona)
-                continue
 
-            revealing = {
-                name_of(item): mentioned for item in items if (mentioned := mentions(item, names))
-            }
-            for name, mentioned in sorted(revealing.items()):
-                scoped.failed(
-                    f"{subject} {name}",
-                    seen=f"may be read, and names {', '.join(sorted(mentioned))}",
-                    remedy="name classes after their properties, not after a tenant",
-                    code="object-names-tenant",
-                    related=[ObjectRef(kind.kind, name, api_version=kind.api_version)],
-                    namespace=tenant.namespace,
-                )
+def _judge_shared_kind(
+    judge: Judge, tenant: Tenant, persona: Persona, kind: Kind, foreign_names: Collection[str]
+) -> None:
+    """Checks that the persona cannot list the kind, or that no object has one of the names."""
+    scoped = about_persona(judge, persona)
+    subject = f"{persona}: {kind.qualified}"
 
-            if not revealing:
-                scoped.passed(subject, f"{len(items)} may be read, none names another tenant")
+    denial = computed_denial(persona, Attempt(subject, "GET", kind.path()))
+    if denial:
+        scoped.passed(subject, denial)
+        return
+
+    try:
+        items = persona.client.get(kind.path()).get("items") or []
+    except ApiError as error:
+        judge_denial(scoped, subject, error, (RBAC,))
+        cloud_roles.report_unseen(judge, persona)
+        return
+
+    revealing = {}
+    for item in items:
+        mentioned = mentions(item, foreign_names)
+        if mentioned:
+            revealing[name_of(item)] = mentioned
+
+    if not revealing:
+        scoped.passed(subject, f"{len(items)} may be read, none names another tenant")
+    for name, mentioned in sorted(revealing.items()):
+        scoped.failed(
+            f"{subject} {name}",
+            seen=f"may be read, and names {', '.join(sorted(mentioned))}",
+            remedy="name classes after their properties, not after a tenant",
+            code="object-names-tenant",
+            related=[ObjectRef(kind.kind, name, api_version=kind.api_version)],
+            namespace=tenant.namespace,
+        )
 
 
 def mentions(item: Any, names: Collection[str]) -> set[str]:
@@ -242,7 +249,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         return
 
     fixes = bindings.BindingFixes(cluster, tenants)
-    for persona, namespaces in _apart_by_name(group_by_bindings(_neighbours(tenants))):
+    for persona, namespaces in _split_named_namespaces(group_by_bindings(_neighbours(tenants))):
         scoped = about_persona(judge, persona, namespaces)
         namespace = namespaces[0]
         answers = [
@@ -285,25 +292,36 @@ def _neighbours(tenants: Sequence[Tenant]) -> list[tuple[Persona, list[str]]]:
     ]
 
 
-def _apart_by_name(
+def _split_named_namespaces(
     groups: Iterable[tuple[Persona, list[str]]],
 ) -> Iterator[tuple[Persona, list[str]]]:
     """Splits off each namespace that a rule of the persona names in resourceNames into its own group. If the rules
     cannot be read, every namespace gets its own group."""
-    pair = Pair("get", "", "namespaces")
     for persona, namespaces in groups:
         if len(namespaces) == 1:
             yield persona, namespaces
             continue
 
-        listed = rules_of(Scan(persona, ""))
-        named_by_rules = (
-            {name for rule in listed[0] if rule.matches(pair) for name in rule.names}
-            if listed
-            else None
-        )
-        explicit = [n for n in namespaces if named_by_rules is None or n in named_by_rules]
-        yield from ((persona, [namespace]) for namespace in explicit)
-        unnamed = [namespace for namespace in namespaces if namespace not in explicit]
+        named = _namespaces_in_rules(persona)
+        unnamed = []
+        for namespace in namespaces:
+            if named is None or namespace in named:
+                yield persona, [namespace]
+            else:
+                unnamed.append(namespace)
         if unnamed:
             yield persona, unnamed
+
+
+def _namespaces_in_rules(persona: Persona) -> set[str] | None:
+    """Returns the namespaces that the persona may get by name; None if its rules cannot be read."""
+    listed = rules_of(Scan(persona, ""))
+    if not listed:
+        return None
+
+    get_namespace = Pair("get", "", "namespaces")
+    names: set[str] = set()
+    for rule in listed[0]:
+        if rule.matches(get_namespace):
+            names.update(rule.names)
+    return names

@@ -4,6 +4,7 @@ production."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ALL_NAMESPACES, EXCEPT_TENANT, OTHER_TENANTS, ObjectRef
@@ -88,8 +89,8 @@ CODES: dict[Admission, str] = {
     on_copy="configuration",
 )
 def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Adds one finding for each tenant and group of sources with the same access, and a table of
-    all results.
+    """Evaluates which connections between tenants the policies allow. The check only reads policies,
+    namespaces and running pods. A connection is open if the policies at both ends allow it.
 
     A finding is identified by the target tenant and the ports. Only the finding for a rule that
     admits certain tenants is also identified by those. A further workload on the same ports, or a
@@ -104,8 +105,8 @@ def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
     On a copy, the check is not evaluated if values of the policies are redacted.
 
-    The check only reads policies, namespaces and running pods. A connection is open if the policies
-    at both ends allow it.
+    The check reports one finding for each tenant and group of sources with the same access, and a
+    table of all results.
 
     - The creator of a pod chooses its labels. A rule with `namespaceSelector: {}` and a pod label,
       in a NetworkPolicy or an admin policy, therefore admits every tenant, even if no running pod
@@ -189,7 +190,10 @@ def judge_connections(
     connections: TenantConnections,
     isolation: Callable[[str], Isolation | None] = lambda _: None,
 ) -> None:
-    """``isolation`` returns the fix for a tenant, by its name."""
+    """Reports the connections to each tenant, what was not evaluated, and the tables.
+
+    ``isolation`` returns the fix for a tenant, by its name.
+    """
     unused = {str(policy): reason for policy, reason in connections.unused()}
     openings = {target.name: connections.openings(target) for target in connections.tenants}
     for target in connections.tenants:
@@ -222,6 +226,58 @@ def judge_connections(
         judge.table(tenant_connections.UNUSED, reasons)
 
 
+@dataclass
+class _Sources:
+    """The other tenants, sorted by their access to one target tenant."""
+
+    open: dict[tuple[object, ...], dict[str, list[Opening]]] = field(default_factory=dict)
+    """Groups of tenants with the same access for the same reason, with each tenant's openings."""
+    undecided: dict[str, list[str]] = field(default_factory=dict)
+    """Tenants by the reason why their access is not known."""
+    closed: list[str] = field(default_factory=list)
+
+    def add_open(self, source: str, openings: Sequence[Opening]) -> None:
+        # Each way of being admitted has its own remedy, and so its own finding.
+        for admission in REMEDIES:
+            part = [opening for opening in openings if opening.admission == admission]
+            if part:
+                access = dict.fromkeys((str(o.target), o.port, o.why[-1], admission) for o in part)
+                self.open.setdefault(tuple(access), {})[source] = part
+
+
+def _sort_sources(
+    connections: TenantConnections, target: TenantPods, openings: dict[str, list[Opening]]
+) -> _Sources:
+    tenants = {tenant.name: tenant for tenant in connections.tenants}
+    sources = _Sources()
+
+    for name, source_openings in openings.items():
+        source = tenants[name]
+        certain = []
+        doubts = []
+        for opening in source_openings:
+            if opening.declared:
+                continue
+            reasons = connections.doubts(source, opening)
+            if reasons:
+                doubts.append(reasons)
+            else:
+                certain.append(opening)
+
+        if certain:
+            sources.add_open(name, certain)
+        elif doubts:
+            reason = _describe_doubts("open", doubts)
+            sources.undecided.setdefault(reason, []).append(name)
+        elif possibly_open := connections.possibly_open(source, target):
+            reason = _describe_doubts("closed", possibly_open.values())
+            sources.undecided.setdefault(reason, []).append(name)
+        else:
+            sources.closed.append(name)
+
+    return sources
+
+
 def _judge_target(
     judge: Judge,
     connections: TenantConnections,
@@ -230,85 +286,54 @@ def _judge_target(
     unused: dict[str, str],
     isolation: Callable[[str], Isolation | None],
 ) -> None:
-    """Source tenants with the same access, for the same reason, share a finding. Each reason has its own remedy."""
+    """Reports which tenants reach the target. ``openings`` has the connections of each, by name."""
     judge = about(judge, ObjectRef.for_name(target.name, "Tenant"))
-    sources = {tenant.name: tenant for tenant in connections.tenants}
-    groups: dict[tuple[object, ...], dict[str, list[Opening]]] = {}
-    undecided: dict[str, list[str]] = {}
-    closed = []
-    for source, source_openings in openings.items():
-        doubts = [
-            (o, connections.doubts(sources[source], o)) for o in source_openings if not o.declared
-        ]
-        certain = [opening for opening, reasons in doubts if not reasons]
-        if certain:
-            for admission in REMEDIES:
-                part = [opening for opening in certain if opening.admission == admission]
-                if part:
-                    key = tuple(
-                        dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in part)
-                    )
-                    groups.setdefault(key, {})[source] = part
-        elif doubts:
-            undecided.setdefault(_undecided("open", (reasons for _, reasons in doubts)), []).append(
-                source
-            )
-        elif possibly_open := connections.possibly_open(sources[source], target):
-            undecided.setdefault(_undecided("closed", possibly_open.values()), []).append(source)
+    tenants = {tenant.name: tenant for tenant in connections.tenants}
+    sources = _sort_sources(connections, target, openings)
+
+    for reason, names in sources.undecided.items():
+        subject = _subject(names, target)
+        judge.inconclusive(subject, reason, name=_finding_name(target), related=_tenant_refs(names))
+
+    open_to_all = _targets_open_to_all(sources.open.values(), set(openings))
+    for group in sources.open.values():
+        names = list(group)
+        # All tenants of a group have the same access, so the first stands for them.
+        undeclared = group[names[0]]
+        spaces = list(dict.fromkeys(opening.target.pod.namespace.name for opening in undeclared))
+        code = _cause_code(undeclared)
+        fix = _verified_fix(connections, isolation(target.name), tenants[names[0]], target)
+
+        if undeclared[0].admission == "named":
+            name = ""
+            targets = _targets(undeclared)
+            if _admits_all_namespaces(connections.reachability, spaces):
+                targets.add(ALL_NAMESPACES)
         else:
-            closed.append(source)
-
-    for text, names in undecided.items():
-        judge.inconclusive(
-            _subject(names, target), text, name=_name(target), related=_tenants(names)
-        )
-
-    open_to_all = _targets_open_to_all(groups.values(), set(openings))
-    for by_source in groups.values():
-        names = [*by_source]
-        undeclared = next(iter(by_source.values()))
-        spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
-        hints = [
-            f"{policy}: {reason}"
-            for policy, reason in unused.items()
-            if policy.split("/")[0] in spaces
-        ]
-        admission = undeclared[0].admission
-        remedy = _remedy(
-            admission,
-            (opening for part in by_source.values() for opening in part),
-            ", ".join(spaces),
-        )
-        if hints and admission == "not isolated":
-            remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
-
-        code = _code(undeclared)
-        fix = _fix(connections, isolation(target.name), sources[names[0]], target)
-        targets = _targets(undeclared) if admission == "named" else open_to_all[code]
-        if admission == "named" and _admits_all_namespaces(connections.reachability, spaces):
-            targets.add(ALL_NAMESPACES)
+            name = _finding_name(target)
+            targets = open_to_all[code]
 
         # The first namespace is part of the id of the problem.
         first = min(opening.target.pod.namespace.name for opening in undeclared[:SHOWN])
+        namespace_refs = [ObjectRef.for_namespace(space) for space in (first, *spaces)]
         judge.failed(
             _subject(names, target),
-            seen=_described(undeclared),
-            remedy=remedy,
-            name="" if admission == "named" else _name(target),
+            seen=_describe_openings(undeclared),
+            remedy=_remedy(group, spaces, unused),
+            name=name,
             code=code,
-            namespace=next(iter(spaces)),
+            namespace=spaces[0],
             fix=fix,
             targets=tuple(sorted(targets)),
-            related=[*map(ObjectRef.for_namespace, [first, *spaces]), *_tenants(names)],
+            related=namespace_refs + _tenant_refs(names),
         )
 
-    if closed:
-        judge.passed(
-            f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods"
-        )
+    if sources.closed:
+        count = len(sources.closed)
+        judge.passed(f"tenant {target.name}", f"no pod of {count} other tenants reaches its pods")
 
 
-def _code(openings: Sequence[Opening]) -> str:
+def _cause_code(openings: Sequence[Opening]) -> str:
     ports = sorted({opening.port for opening in openings})
     return f"{CODES[openings[0].admission]}:{','.join(ports)}"
 
@@ -330,7 +355,7 @@ def _targets_open_to_all(
     for by_source in groups:
         openings = next(iter(by_source.values()))
         if openings[0].admission != "named":
-            code = _code(openings)
+            code = _cause_code(openings)
             targets.setdefault(code, set()).update(_targets(openings))
             sources.setdefault(code, set()).update(by_source)
 
@@ -339,26 +364,39 @@ def _targets_open_to_all(
     return targets
 
 
-def _remedy(admission: Admission, openings: Iterable[Opening], spaces: str) -> str:
+def _remedy(group: dict[str, list[Opening]], spaces: Sequence[str], unused: dict[str, str]) -> str:
+    """Returns how to close the openings of a group of tenants to the namespaces ``spaces``."""
+    openings = [opening for part in group.values() for opening in part]
+    admission = openings[0].admission
     rules = dict.fromkeys(rule for opening in openings for rule in opening.rules)
     if rules and admission == "everybody":
         return "; also ".join(f"{rule.name} {rule.mistake}" for rule in rules)
-    return REMEDIES[admission].format(
-        space=spaces, rules=", ".join(rule.name for rule in rules) or "the rule"
-    )
+
+    rule_names = ", ".join(rule.name for rule in rules) or "the rule"
+    remedy = REMEDIES[admission].format(space=", ".join(spaces), rules=rule_names)
+    if admission != "not isolated":
+        return remedy
+
+    # A policy that selects no pod may have been meant to isolate these.
+    hints = []
+    for policy, reason in unused.items():
+        if policy.split("/")[0] in spaces:
+            hints.append(f"{policy}: {reason}")
+    if hints:
+        return f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
+    return remedy
 
 
 def _admits_all_namespaces(reachability: Reachability, spaces: Iterable[str]) -> bool:
-    rules = (
-        rule
-        for space in spaces
-        for policy in reachability.policies_of(space)
-        for rule in policy.rules("Ingress")
-    )
-    return any(is_for_everybody(peer) for rule in rules for peer in rule.peers)
+    for space in spaces:
+        for policy in reachability.policies_of(space):
+            for rule in policy.rules("Ingress"):
+                if any(is_for_everybody(peer) for peer in rule.peers):
+                    return True
+    return False
 
 
-def _fix(
+def _verified_fix(
     connections: TenantConnections,
     isolation: Isolation | None,
     source: TenantPods,
@@ -380,7 +418,7 @@ def _fix(
     return isolation.fix
 
 
-def _tenants(names: Iterable[str]) -> list[ObjectRef]:
+def _tenant_refs(names: Iterable[str]) -> list[ObjectRef]:
     return [ObjectRef.for_name(name, "Tenant") for name in names]
 
 
@@ -388,17 +426,17 @@ def _subject(sources: Sequence[str], target: TenantPods) -> str:
     return f"tenant{'s' if len(sources) > 1 else ''} {', '.join(sources)} → tenant {target.name}"
 
 
-def _name(target: TenantPods) -> str:
+def _finding_name(target: TenantPods) -> str:
     """Omits the sources, so that a finding keeps its identity when tenants are created or deleted."""
     return f"{OTHER_TENANTS} → tenant {target.name}"
 
 
-def _undecided(answer: str, reasons: Iterable[Sequence[str]]) -> str:
+def _describe_doubts(answer: str, reasons: Iterable[Sequence[str]]) -> str:
     unique = list(dict.fromkeys(reason for some in reasons for reason in some))
     return f"{answer} by the evaluated policies; {'; '.join(unique[:SHOWN])}"
 
 
-def _described(openings: Sequence[Opening]) -> str:
+def _describe_openings(openings: Sequence[Opening]) -> str:
     texts = [
         f"{listed(o.pods, SHOWN)} → {o.target}, {o.port} ({'; '.join(o.why)})"
         for o in openings[:SHOWN]

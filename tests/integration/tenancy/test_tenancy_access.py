@@ -330,5 +330,5 @@ def test_each_neighbour_is_asked_where_rules_are_unread(
     """No answer about the rules is no proof that none of them names a namespace."""
     persona, namespaces = leaky.developer, ["one", "two", "three"]
     monkeypatch.setattr(visibility, "rules_of", lambda _: None)
-    groups = list(visibility._apart_by_name([(persona, namespaces)]))
+    groups = list(visibility._split_named_namespaces([(persona, namespaces)]))
     assert groups == [(persona, [namespace]) for namespace in namespaces]

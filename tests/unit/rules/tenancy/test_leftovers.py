@@ -107,9 +107,11 @@ def test_a_condition_that_is_old_holds_nothing(held: bool, monkeypatch: pytest.M
             ["example.com/stuck"],
         )
     ]
-    monkeypatch.setattr(lifecycle, "_holders", lambda *_: waits if held else [])
+    monkeypatch.setattr(lifecycle, "_objects_with_finalizers", lambda *_: waits if held else [])
     judge, cluster = Judge(), SimpleNamespace(resource=lambda *_: found)
-    lifecycle._await_end(judge, cluster, ACME, "acme", clock.Deadline(lifecycle.DEADLINE))  # type: ignore[arg-type]
+    lifecycle._judge_namespace_deletion(
+        judge, cluster, ACME, "acme", clock.Deadline(lifecycle.DEADLINE)
+    )  # type: ignore[arg-type]
     assert judge.conclude()[0] is (Verdict.FAILED if held else Verdict.PASSED)
     assert patched == ["held"] * held
 

@@ -139,11 +139,13 @@ def test_what_a_quota_gives_back_meanwhile_is_no_breach(obeyed: bool, verdict: V
     """The controller counts what was deleted only later: there is room for more than was read."""
     judge = Judge()
     cluster: Any = Recounted("requests.cpu", 4, used=2, gone=1, obeyed=obeyed)
-    quota._refused(judge, cluster, _tenant(), resource_limits.Bounds(), "requests", "cpu")
+    quota._judge_pod_over_quota(
+        judge, cluster, _tenant(), resource_limits.Bounds(), "requests", "cpu"
+    )
     cluster = Recounted("configmaps", 8, used=4, gone=2, obeyed=obeyed)
     known = resource_limits.Quota("all", {"configmaps": Fraction(8)}, {}, scoped=False)
     made = {"apiVersion": "v1", "kind": "ConfigMap"}
-    quota._fill(
+    quota._judge_object_count(
         judge, cluster, _tenant(), known, "configmaps", lambda: {**made, "metadata": {}}, "tag"
     )
     assert [finding.verdict for finding in judge.findings] == [verdict, verdict]
@@ -177,7 +179,7 @@ def test_a_quota_with_a_scope_bounds_no_other_pods() -> None:
     cluster: Any = Recounted(
         "requests.cpu", 4, used=2, gone=0, obeyed=True, scopes=["NotTerminating"]
     )
-    quota._refused(
+    quota._judge_pod_over_quota(
         judge := Judge(), cluster, _tenant(), resource_limits.Bounds(), "requests", "cpu"
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE

@@ -253,7 +253,7 @@ def test_whatever_claims_may_take_their_data_from_is_granted(
     one.cluster.resource = lambda *_: SimpleNamespace(
         list=lambda where: [grant] if where == space else []
     )
-    assert storage._grants(one.cluster, one, other) == ["snapshots"]
+    assert storage._reference_grants(one.cluster, one, other) == ["snapshots"]
 
 
 @pytest.mark.parametrize("verbs", ["create patch", "patch", "get"])
@@ -295,7 +295,7 @@ def test_the_trials_of_labels_are_bounded() -> None:
     """Whatever is not tried is told."""
     judge = Judge()
     changes: list[exemptions.Labels] = [{f"label-{n}": "yes"} for n in range(20)]
-    assert len(exemptions._bounded(judge, tenant(), changes)) == exemptions.MAX_LABEL_CHANGES
+    assert len(exemptions._changes_to_try(judge, tenant(), changes)) == exemptions.MAX_LABEL_CHANGES
     assert {finding.verdict for finding in judge.findings} == {Verdict.NOT_EVALUATED}
     assert len(judge.findings) == 21 - exemptions.MAX_LABEL_CHANGES
 

@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.tenancy.network import endpoints, policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
-from pytest_k8sha.suites.tenancy.tenant_object import _open, _pod
+from pytest_k8sha.suites.tenancy.tenant_object import _connections_with_outsiders, _generic_pod
 
 NAMESPACES = {
     name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")
@@ -28,8 +28,13 @@ def ways(*more: dict[str, Any], without: str = "") -> list[str]:
     ]
     found = [policy.of(obj) for obj in objects]
     strangers: list[endpoints.Place] = [endpoints.Address(OUTSIDE)]
-    strangers += [_pod(name, NAMESPACES[name], 2) for name in ("other", "kube-system")]
-    return list(map(str, _open(found, strangers, _pod("acme", NAMESPACES["acme"]))))
+    strangers += [_generic_pod(name, NAMESPACES[name], 2) for name in ("other", "kube-system")]
+    return list(
+        map(
+            str,
+            _connections_with_outsiders(found, strangers, _generic_pod("acme", NAMESPACES["acme"])),
+        )
+    )
 
 
 def test_the_good_policies_leave_nothing_open() -> None:
@@ -85,4 +90,6 @@ def test_each_hole_is_found(spec: dict[str, Any], said: str) -> None:
 def test_without_a_default_everything_is_open() -> None:
     """Policies that select no pod isolate none."""
     found = [policy.of(o) for o in GOOD if o["metadata"]["name"] == "dns"]
-    assert _open(found, [endpoints.Address(OUTSIDE)], _pod("acme", NAMESPACES["acme"]))
+    assert _connections_with_outsiders(
+        found, [endpoints.Address(OUTSIDE)], _generic_pod("acme", NAMESPACES["acme"])
+    )
