@@ -67,7 +67,7 @@ def check_workloads_run(
     broken_workloads.judge(cluster, judge, inventory)
 
 
-def _desired(workload: Workload) -> int:
+def _desired_pods(workload: Workload) -> int:
     """The number of pods that a workload should have; for a DaemonSet, the number of nodes that should run one."""
     if workload.scalable:
         return workload.replicas
@@ -77,18 +77,24 @@ def _desired(workload: Workload) -> int:
 def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
     """Returns why a workload lacks replicas, or None if it has them all or its pods may still be starting."""
     pods = inventory.pods_of(workload)
+    live_pods = [pod for pod in pods if not is_terminated(pod)]
+    desired = _desired_pods(workload)
+
     # An operator's replica count may leave out some of its pods, such as a coordinator.
-    expected = sum(not is_terminated(pod) for pod in pods) if workload.derived else 0
-    if sum(map(is_ready, pods)) >= max(_desired(workload), expected):
+    expected = max(desired, len(live_pods)) if workload.derived else desired
+    if sum(is_ready(pod) for pod in pods) >= expected:
         return None
 
-    unready = [pod for pod in pods if not is_ready(pod) and not is_terminated(pod)]
-    refusal = (
-        _creation_failure(inventory, workload, pods) if len(pods) < _desired(workload) else None
-    )
-    return next(
-        filter(None, [*map(_crash_loop, unready), *map(_stuck, unready), _redacted(refusal)]), None
-    )
+    unready = [pod for pod in live_pods if not is_ready(pod)]
+    for find_failure in (_crash_loop_failure, _stuck_failure):
+        for pod in unready:
+            failure = find_failure(pod)
+            if failure:
+                return failure
+
+    if len(pods) < desired:
+        return _redacted(_creation_failure(inventory, workload, pods))
+    return None
 
 
 def _redacted(failure: Failure | None) -> Failure | None:
@@ -102,18 +108,18 @@ def _creation_failure(
     inventory: Inventory, workload: Workload, pods: list[Object]
 ) -> Failure | None:
     """Returns why pods cannot be created. A Deployment copies the condition of its ReplicaSet; other kinds may not."""
-    sets = (
-        []
-        if workload.builtin
-        else [r for r in inventory.replica_sets if controller(r).get("uid") == workload.uid]
-    )
-    return next(
-        filter(None, (failures.of_creation(obj, pods, [], []) for obj in (workload.obj, *sets))),
-        None,
-    )
+    objects = [workload.obj]
+    if not workload.builtin:
+        objects += [r for r in inventory.replica_sets if controller(r).get("uid") == workload.uid]
+
+    for obj in objects:
+        failure = failures.of_creation(obj, pods, [], [])
+        if failure:
+            return failure
+    return None
 
 
-def _crash_loop(pod: Object) -> Failure | None:
+def _crash_loop_failure(pod: Object) -> Failure | None:
     """Returns the failure of a crash-looping container, if any. Between two starts the kubelet reports a container as
     terminated or waiting. The reason Unknown means that the node was restarted."""
     name = pod["metadata"]["name"]
@@ -136,7 +142,7 @@ def _crash_loop(pod: Object) -> Failure | None:
     return None
 
 
-def _stuck(pod: Object) -> Failure | None:
+def _stuck_failure(pod: Object) -> Failure | None:
     failure = _redacted(next(failures.of_pods([pod], [], []), None))
     ready = condition(pod, "Ready")
     if failure and failure.reason in _CANNOT_START:
@@ -167,12 +173,15 @@ class BrokenWorkloads:
             pods = inventory.pods_of(workload)
             failure = failure_of(inventory, workload)
             ready = sum(map(is_ready, pods))
-            desired = _desired(workload)
+            desired = _desired_pods(workload)
             counted = f" ({workload.counted})" if workload.counted else ""
             replicas = f"{ready} of {desired} replicas are ready{counted}"
             if not workload.scalable:
                 if failure is None or failure.reason == NOT_READY:  # a node may be joining or down
-                    (judge.passed if ready >= desired > 0 else judge.skipped)(workload, replicas)
+                    if ready >= desired > 0:
+                        judge.passed(workload, replicas)
+                    else:
+                        judge.skipped(workload, replicas)
                     continue
                 # Its pod can use no other node, so more nodes do not help.
                 if failure.reason == "Unschedulable":
@@ -181,7 +190,10 @@ class BrokenWorkloads:
             if failure is None:
                 # Only built-in controllers report why a pod is missing.
                 missing = not workload.builtin and len(pods) < workload.replicas
-                (judge.passed if ready and not missing else judge.inconclusive)(workload, replicas)
+                if ready and not missing:
+                    judge.passed(workload, replicas)
+                else:
+                    judge.inconclusive(workload, replicas)
                 continue
 
             self._reported[cluster.name].add(str(workload))
@@ -204,8 +216,11 @@ class BrokenWorkloads:
                 )
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
-        """Reads the inventory for a trial. Excludes broken workloads and does not wait for them. Also excludes
-        workloads without a selector, because a trial needs it to recognise replacement pods."""
+        """Reads the inventory for an experiment, without the broken workloads, and without waiting
+        for them.
+
+        Also excludes workloads without a selector, which is needed to recognise replacement pods.
+        """
         cluster.snapshot.forget()
         inventory = settled(
             cluster,
@@ -213,20 +228,20 @@ class BrokenWorkloads:
             ignore={*self._reported[cluster.name], *self._excluded[cluster.name]},
         )
         inventory = replace(inventory, replica_groups=[])
-        unsupported = self._unsupported[cluster.name] = [
-            Subject(w) for w in inventory.workloads if w.derived
-        ]
-        broken: dict[str, Failure] = {
-            Subject(w): failure
-            for w in inventory.scalable
-            if not w.derived and (failure := failure_of(inventory, w))
-        }
+        unsupported: list[str] = [Subject(w) for w in inventory.workloads if w.derived]
+        self._unsupported[cluster.name] = unsupported
+
+        broken: dict[str, Failure] = {}
+        for workload in inventory.scalable:
+            failure = None if workload.derived else failure_of(inventory, workload)
+            if failure:
+                broken[Subject(workload)] = failure
         self._excluded[cluster.name] = broken
         return without(inventory, {*broken, *unsupported})
 
     def judge_excluded(self, cluster: Cluster, judge: Judge) -> None:
         """Reports the workloads that the last call of `healthy` excluded. If no check in this run has reported one of
-        them, the trial is inconclusive, so that the run does not pass."""
+        them, the check is inconclusive, so that the run does not pass."""
         for workload in self._unsupported[cluster.name]:
             judge.skipped(
                 workload,

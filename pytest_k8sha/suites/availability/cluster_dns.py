@@ -7,7 +7,7 @@ Service. Each query is sent once, whereas a resolver in a pod makes two attempts
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -103,33 +103,31 @@ def find(cluster: Cluster) -> NameServer:
     on_copy="configuration",
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
-    """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster
-    has zones.
-
-    The check requires two ready DNS server pods on different nodes, and in different zones if the
+    """The check requires two ready DNS server pods on different nodes, and in different zones if the
     cluster has more than one. On a new kind cluster both pods run on the first node, so the check
     fails.
     """
     server = find(cluster)
     nodes = cluster.snapshot.current("v1", "Node")
-    zones = {
-        n["metadata"]["name"]: (n["metadata"].get("labels") or {}).get(ZONE, "") for n in nodes
-    }
-    pod_nodes = sorted({p["spec"]["nodeName"] for p in server.ready})
-    placement = f"{len(server.ready)} ready pods on {', '.join(pod_nodes) or 'no node'}"
+    ready = len(server.ready)
+    pod_nodes = sorted({pod["spec"]["nodeName"] for pod in server.ready})
+    placement = f"{ready} ready pods on {', '.join(pod_nodes) or 'no node'}"
+
+    fix = _spread_fix(cluster, server, "node") if ready == 1 else None
     judge.that(
-        len(server.ready) >= 2,
+        ready >= 2,
         server.ref,
         seen=placement,
         rule="the cluster DNS has at least two ready pods",
         remedy="run at least two ready replicas of the DNS server, on different nodes",
-        cause=f"{len(server.ready)} ready pods",
-        code=f"too-few-ready-pods:{len(server.ready)}",
-        fix=_fix(cluster, server, "node") if len(server.ready) == 1 else None,
+        cause=f"{ready} ready pods",
+        code=f"too-few-ready-pods:{ready}",
+        fix=fix,
     )
-    if len(server.ready) < 2:
+    if ready < 2:
         return
 
+    fix = _spread_fix(cluster, server, "node") if len(pod_nodes) == 1 else None
     judge.that(
         len(pod_nodes) >= 2,
         f"{server.subject} over nodes",
@@ -140,29 +138,52 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
         cause=f"its ready pods are on {'one' if pod_nodes else 'no'} node",
         name=server.subject,
         code=f"too-few-nodes:{len(pod_nodes)}",
-        fix=_fix(cluster, server, "node") if len(pod_nodes) == 1 else None,
+        fix=fix,
         about=server,
     )
-    pod_zones = {zones[n] for n in pod_nodes if zones.get(n)}
-    if len({z for z in zones.values() if z}) < 2:
-        judge.skipped(
-            f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server
-        )
-    else:
-        judge.that(
-            len(pod_zones) >= 2,
-            f"{server.subject} over zones",
-            seen=f"zones {', '.join(sorted(pod_zones)) or 'none'}",
-            cause=f"its ready pods are in {'one' if pod_zones else 'no'} zone",
-            name=server.subject,
-            code=f"too-few-zones:{len(pod_zones)}",
-            fix=_fix(cluster, server, "zone") if len(pod_zones) == 1 else None,
-            about=server,
-        )
+
+    _judge_zones(cluster, judge, server, nodes, pod_nodes)
 
 
-def _fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
-    """None where a cloud provider's add-on manager or a DNS autoscaler would revert the change."""
+def _judge_zones(
+    cluster: Cluster,
+    judge: Judge,
+    server: NameServer,
+    nodes: Iterable[Object],
+    pod_nodes: Collection[str],
+) -> None:
+    """Checks that the nodes with DNS pods are in two zones, if the cluster has that many."""
+    subject = f"{server.subject} over zones"
+
+    zone_by_node = {}
+    for node in nodes:
+        zone = (node["metadata"].get("labels") or {}).get(ZONE)
+        if zone:
+            zone_by_node[node["metadata"]["name"]] = zone
+    if len(set(zone_by_node.values())) < 2:
+        judge.skipped(subject, "the nodes are in fewer than two zones", about=server)
+        return
+
+    pod_zones = {zone_by_node[name] for name in pod_nodes if name in zone_by_node}
+    fix = _spread_fix(cluster, server, "zone") if len(pod_zones) == 1 else None
+    judge.that(
+        len(pod_zones) >= 2,
+        subject,
+        seen=f"zones {', '.join(sorted(pod_zones)) or 'none'}",
+        cause=f"its ready pods are in {'one' if pod_zones else 'no'} zone",
+        name=server.subject,
+        code=f"too-few-zones:{len(pod_zones)}",
+        fix=fix,
+        about=server,
+    )
+
+
+def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
+    """Returns the fix that adds a replica, or spreads the replicas over nodes or zones.
+
+    There is none where a cloud provider's add-on manager or a DNS autoscaler would revert the
+    change.
+    """
     try:
         system = inventory.read(cluster, [NAMESPACE])
         workloads = [

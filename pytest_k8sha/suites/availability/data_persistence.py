@@ -6,7 +6,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo
@@ -72,46 +71,64 @@ class DataFolder:
 
 def places(workload: Workload) -> Iterator[DataFolder]:
     """Yields the data directories of a workload, from its annotation or else from the mounts of its claims."""
-    volumes = {
-        v["name"]: next((k for k in v if k != "name"), "")
-        for v in workload.pod.get("volumes") or []
-    }
-    volumes |= {
-        t["metadata"]["name"]: CLAIM for t in workload.spec.get("volumeClaimTemplates") or []
-    }
-    mounted = {
-        c["name"]: {m["mountPath"].rstrip("/"): m["name"] for m in c.get("volumeMounts") or []}
-        for c in workload.containers
-    }
+    volume_types = _volume_types(workload)
+    mounts = {container["name"]: _mounts_of(container) for container in workload.containers}
+
+    folders = []
     annotated = workload.annotations.get(DATA_ANNOTATION, "").rstrip("/")
     if annotated:
-        holders = [
-            name
-            for name, mounts in mounted.items()
-            if any(_below(annotated, path) for path in mounts)
-        ]
-        folders = [((holders or [*mounted])[0], annotated)]
+        folders.append((_container_with(annotated, mounts), annotated))
     else:
-        folders = [
-            (c, path)
-            for c, mounts in mounted.items()
-            for path, v in mounts.items()
-            if volumes.get(v) == CLAIM
-        ]
+        for container, volume_by_path in mounts.items():
+            for path, volume in volume_by_path.items():
+                if volume_types.get(volume) == CLAIM:
+                    folders.append((container, path))
 
-    labels = ",".join(f"{k}={v}" for k, v in required_labels(workload.spec["selector"]).items())
+    selector = required_labels(workload.spec["selector"])
+    labels = ",".join(f"{key}={value}" for key, value in selector.items())
     for container, folder in folders:
-        mounts = mounted[container]
-        mount = max((path for path in mounts if _below(folder, path)), key=len, default=None)
-        volume = (
-            "the container's own files"
-            if mount is None
-            else f"{volumes.get(mounts[mount])} {mounts[mount]}"
-        )
-        yield DataFolder(workload.namespace, labels, container, folder, volume)
+        backing = _describe_volume(folder, mounts[container], volume_types)
+        yield DataFolder(workload.namespace, labels, container, folder, backing)
 
 
-def _below(folder: str, path: str) -> bool:
+def _volume_types(workload: Workload) -> dict[str, str]:
+    """Returns the type of each volume of the pods, such as emptyDir, by name."""
+    types = {}
+    for volume in workload.pod.get("volumes") or []:
+        # Besides its name, a volume has one field, which is named after its type.
+        fields = [key for key in volume if key != "name"]
+        types[volume["name"]] = fields[0] if fields else ""
+
+    for template in workload.spec.get("volumeClaimTemplates") or []:
+        types[template["metadata"]["name"]] = CLAIM
+    return types
+
+
+def _mounts_of(container: Object) -> dict[str, str]:
+    """Returns the name of the volume at each mount path."""
+    mounts = container.get("volumeMounts") or []
+    return {mount["mountPath"].rstrip("/"): mount["name"] for mount in mounts}
+
+
+def _container_with(folder: str, mounts: Mapping[str, Mapping[str, str]]) -> str:
+    """Returns the first container that has the folder on a volume, or else the first container."""
+    for container, paths in mounts.items():
+        if any(_is_below(folder, path) for path in paths):
+            return container
+    return next(iter(mounts))
+
+
+def _describe_volume(folder: str, mounts: Mapping[str, str], types: Mapping[str, str]) -> str:
+    paths = [path for path in mounts if _is_below(folder, path)]
+    if not paths:
+        return "the container's own files"
+
+    # Mounts can be nested, and the innermost holds the folder.
+    volume = mounts[max(paths, key=len)]
+    return f"{types.get(volume)} {volume}"
+
+
+def _is_below(folder: str, path: str) -> bool:
     return f"{folder}/".startswith(f"{path}/")
 
 
@@ -119,9 +136,8 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     """Removes a marker from every pod that may have it, given the journal entry of `undo.begin`. Idempotent."""
     location = DataFolder(**undo_entry["place"])
     for pod in cluster.resource("v1", "Pod").list(location.namespace, labels=location.labels):
-        if (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get(
-            "deletionTimestamp"
-        ):
+        is_running = (pod.get("status") or {}).get("phase") == "Running"
+        if is_running and not pod["metadata"].get("deletionTimestamp"):
             location.run(cluster, pod["metadata"]["name"], REMOVE, str(undo_entry["word"]))
 
 
@@ -170,27 +186,25 @@ def check_data_after_restart(
             f"no workload has a claim, or names its data directory in the annotation {DATA_ANNOTATION}"
         )
 
-    candidates = [
-        (target, location)
-        for target in choose_targets(inventory)
-        for location in places(target.workload)
-    ]
+    candidates = []
+    for target in choose_targets(inventory):
+        for location in places(target.workload):
+            candidates.append((target, location))
     report_untouched(judge, with_data, [target for target, _ in candidates])
     if not candidates:
         return
 
     marker = nonce("k8sha-mark")
     with ExitStack() as stack, StateRecorder(cluster) as recorder:
-        write_marker = partial(_write_marker, cluster, judge, stack)
-        marked = [
-            (target, location)
-            for target, location in candidates
-            if write_marker(target, location, marker)
-        ]
-        deleted = list({id(target): target for target, _ in marked}.values())
-        if not deleted:
+        marked = []
+        for target, location in candidates:
+            if _write_marker(cluster, judge, stack, target, location, marker):
+                marked.append((target, location))
+        if not marked:
             return
 
+        # A pod with several data directories is deleted once.
+        deleted = list(dict.fromkeys(target for target, _ in marked))
         before = recorder.last
         for target in deleted:
             target.record_pod(before)
@@ -204,24 +218,29 @@ def check_data_after_restart(
             if target not in deleted:
                 continue
 
-            new = [
-                pod.name
-                for pod in recorder.last.ready(target.workload)
-                if pod.uid not in before.pods
-            ]
-            if new:
-                _judge(cluster, judge, target, location, new[0], marker)
-                continue
+            ready = recorder.last.ready(target.workload)
+            replacements = [pod.name for pod in ready if pod.uid not in before.pods]
+            if replacements:
+                _judge_marker(cluster, judge, target, location, replacements[0], marker)
+            else:
+                _report_not_replaced(judge, target, recorder, threshold)
 
-            reasons = "; ".join(
-                sorted({pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble})
-            )
-            problem = f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}"
-            rule = f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})"
-            remedy = "see the events of the new pod: its volume may be attached elsewhere, or be local to one node"
-            judge.failed(
-                target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced"
-            )
+
+def _report_not_replaced(
+    judge: Judge, target: PodTarget, recorder: StateRecorder, threshold: TrialThreshold
+) -> None:
+    problem = f"{target.name} was deleted, and no replacement became ready"
+    troubles = {pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble}
+    if troubles:
+        problem = f"{problem}: {'; '.join(sorted(troubles))}"
+
+    judge.failed(
+        target.workload,
+        seen=problem,
+        rule=f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})",
+        remedy="see the events of the new pod: its volume may be attached elsewhere, or be local to one node",
+        code="pod-not-replaced",
+    )
 
 
 def _write_marker(
@@ -267,7 +286,7 @@ def _write_marker(
     return True
 
 
-def _judge(
+def _judge_marker(
     cluster: Cluster, judge: Judge, target: PodTarget, location: DataFolder, new: str, marker: str
 ) -> None:
     try:

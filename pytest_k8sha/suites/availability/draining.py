@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -148,41 +149,28 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     engine = NodesEngine(cluster, partly=True)
     frontends = service_frontends.fronts(inventory)
     result = DrainResult(node, threshold, Traffic(cluster, frontends, threshold, avoid=[node]))
-    on_node = [
-        (w, [name_of(p) for p in inventory.pods_of(w) if stands_on(p, {node})])
-        for w in inventory.scalable
-    ]
-    affected = [(workload, names) for workload, names in on_node if names]
-    risks = ["outage", "foreign"]
-    limit = threshold.within
+    affected = _workloads_on(inventory, node)
+
     experiment = node_fault(
         cluster,
         "drain",
         "drain",
         [node],
-        prove_within=limit,
+        prove_within=threshold.within,
         recover_within=60.0,
-        accept=risks,
+        accept=["outage", "foreign"],
         engine=engine,
     )
     with result.traffic as traffic, StateRecorder(cluster) as recorder:
         before = recorder.last
         with traffic.fault("drain") as injected, experiment.running():
-            result.began = began = experiment.report.injected[0]
-            injected(began, clock.now())  # the fault includes the evictions
-            stuck = {(t.namespace, t.name) for t in engine.blocked}
-            evictable = [
-                w for w, names in affected if not any((w.namespace, n) in stuck for n in names)
-            ]
-            evicted_uids = {t.uid for t in engine.evicted}
-            recorder.until(
-                lambda state: (
-                    evicted_uids.isdisjoint(state.pods)
-                    and all(_has_left(node, w, state) for w in evictable)
-                ),
-                timeout=max(1.0, limit - (clock.now() - began)),
-                what="the evicted pods have terminated and are replaced on other nodes",
-            )
+            result.began = experiment.report.injected[0]
+            injected(result.began, clock.now())  # the fault includes the evictions
+            evicted_uids = {pod.uid for pod in engine.evicted}
+            evictable = _without_blocked(affected, engine.blocked)
+            _await_move(recorder, result, evicted_uids, evictable)
+
+            # Read before the uncordon, after which pending pods can be scheduled on the node.
             for workload, _ in affected:
                 troubles = {pod.trouble for pod in recorder.last.of(workload) if pod.trouble}
                 result.reasons[str(workload)] = "; ".join(sorted(troubles))
@@ -191,22 +179,64 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
         result.evicted = dict(engine.evicted)
         result.left = engine.left
         result.blockages = dict(engine.blockages)
-        traffic.touched = {
-            str(w)
-            for w in inventory.scalable
-            if any(p.uid in evicted_uids for p in before.ready(w))
-        }
-        for target in engine.evicted:
-            result.ended[target] = recorder.moment(
-                lambda state, uid=target.uid: uid not in state.pods,  # type: ignore[misc]
-                since=began,
-            )
 
-        result.moved = [
-            (w, names, recorder.moment(partial(_has_left, node, w), since=began))
-            for w, names in affected
-        ]
+        touched = set()
+        for workload in inventory.scalable:
+            if any(pod.uid in evicted_uids for pod in before.ready(workload)):
+                touched.add(str(workload))
+        traffic.touched = touched
+
+        for pod in engine.evicted:
+            result.ended[pod] = recorder.moment(partial(_is_gone, pod.uid), since=result.began)
+        for workload, names in affected:
+            moved = recorder.moment(partial(_has_left, node, workload), since=result.began)
+            result.moved.append((workload, names, moved))
+
     return result
+
+
+def _workloads_on(inventory: Inventory, node: str) -> list[tuple[Workload, list[str]]]:
+    """Returns each workload that has pods on the node, with their names."""
+    affected = []
+    for workload in inventory.scalable:
+        names = [name_of(pod) for pod in inventory.pods_of(workload) if stands_on(pod, {node})]
+        if names:
+            affected.append((workload, names))
+    return affected
+
+
+def _without_blocked(
+    affected: list[tuple[Workload, list[str]]], blocked: Iterable[Target]
+) -> list[Workload]:
+    """Returns the workloads that can leave the node, because no eviction of theirs was refused."""
+    blocked_pods = {(pod.namespace, pod.name) for pod in blocked}
+    evictable = []
+    for workload, names in affected:
+        if not any((workload.namespace, name) in blocked_pods for name in names):
+            evictable.append(workload)
+    return evictable
+
+
+def _await_move(
+    recorder: StateRecorder, result: DrainResult, evicted_uids: set[str], workloads: list[Workload]
+) -> None:
+    """Waits, for the rest of the time limit, until the evicted pods are replaced on other nodes."""
+
+    def has_moved(state: ClusterState) -> bool:
+        if not evicted_uids.isdisjoint(state.pods):
+            return False
+        return all(_has_left(result.node, workload, state) for workload in workloads)
+
+    remaining = result.threshold.within - (clock.now() - result.began)
+    recorder.until(
+        has_moved,
+        timeout=max(1.0, remaining),
+        what="the evicted pods have terminated and are replaced on other nodes",
+    )
+
+
+def _is_gone(uid: str, state: ClusterState) -> bool:
+    return uid not in state.pods
 
 
 def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
@@ -270,7 +300,9 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
         name = f"{workload} whole elsewhere after"
         duration = MeasuredDuration.until(transition, workload, fault, "replaced", limit, name)
         if blocked:
-            reasons = "; ".join(f"{target.name}: {_refusal(drained, target)}" for target in blocked)
+            reasons = "; ".join(
+                f"{target.name}: {_describe_refusal(drained, target)}" for target in blocked
+            )
             observation = f"{len(blocked)} of {len(names)} pods on {drained.node} could not be evicted: {reasons}"
             remedy = _remedy(drained, blocked)
             duration.missed(
@@ -291,7 +323,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
     for target in drained.blocked:
         if (target.namespace, target.name) not in covered:
             description = (
-                f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
+                f"it could not be evicted from {drained.node}: {_describe_refusal(drained, target)}"
             )
             judge.failed(
                 target,
@@ -321,7 +353,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
         judge.measure("all evictions let through after", round(ended - drained.began, 2), "s")
 
 
-def _refusal(result: DrainResult, pod: Target) -> str:
+def _describe_refusal(result: DrainResult, pod: Target) -> str:
     blockage = result.blockages.get(pod)
     if blockage:
         return f"{blockage.reason} ({result.blocked[pod]})"

@@ -19,7 +19,6 @@ from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
@@ -153,14 +152,19 @@ TLS_HOST_FINDERS: ExtensionPoint[
 def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     """Returns the hosts of ``spec.tls``. An entry without hosts covers the rule hosts that no other entry lists."""
     spec = ingress["spec"]
-    entries = [
-        (entry.get("hosts") or [], entry.get("secretName") or "") for entry in spec.get("tls") or []
-    ]
-    secrets_by_host = grouped((host, secret) for hosts, secret in entries for host in hosts)
-    rest = [secret for hosts, secret in entries if not hosts]
-    if rest:
-        rule_hosts = [rule.get("host") or "" for rule in spec.get("rules") or [{}]]
-        secrets_by_host |= {host: rest for host in rule_hosts if host not in secrets_by_host}
+    secrets_by_host: dict[str, list[str]] = {}
+    default_secrets = []
+    for entry in spec.get("tls") or []:
+        secret = entry.get("secretName") or ""
+        hosts = entry.get("hosts") or []
+        for host in hosts:
+            secrets_by_host.setdefault(host, []).append(secret)
+        if not hosts:
+            default_secrets.append(secret)
+
+    if default_secrets:
+        for rule in spec.get("rules") or [{}]:
+            secrets_by_host.setdefault(rule.get("host") or "", default_secrets)
 
     load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
     address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
@@ -401,12 +405,15 @@ def _check_validity(
 
     field = "tls.certificateRefs" if tls_host.is_listener else "spec.tls"
     rule = f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now"
-    remedy = (
-        "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
-        if tls_host.problem
-        else f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
-        "for example with cert-manager"
-    )
+    if tls_host.problem:
+        remedy = (
+            "create a ReferenceGrant in the namespace of the Secret; AVL-SEL-002 gives its fields"
+        )
+    else:
+        remedy = (
+            f"put a certificate for the host into the Secret that {field} names, and renew it automatically, "
+            "for example with cert-manager"
+        )
     return Finding.that(valid, tls_host, validity, rule=rule, remedy=remedy, code=code)
 
 
@@ -424,26 +431,27 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
 
     observation = "this machine gets no certificate"
     if presented:
-        observation = f"{tls_host.address} presents a certificate for {_hosts(presented)}"
+        observation = f"{tls_host.address} presents a certificate for {_describe_hosts(presented)}"
     if not tls_host.serves_secrets:
         name = tls_host.controller or "of no known class"
         problem = f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
         raise Inconclusive(problem)
 
     certificates = [sources.held(*key) for key in tls_host.secret_keys]
-    readable = (certificate for certificate in certificates if isinstance(certificate, Certificate))
-    matching = next((certificate for certificate in readable if certificate.is_for(host)), None)
-    if matching and presented:
-        explanation = (
-            "its controller does not use it, or this machine reaches another server at that address"
-        )
-        raise Inconclusive(f"{observation}, and the Secret has one for the host: {explanation}")
+    reasons = []
+    for certificate in certificates:
+        if isinstance(certificate, str):
+            reasons.append(certificate)
+        elif not certificate.is_for(host):
+            reasons.append(f"its certificate is for {_describe_hosts(certificate)}")
+        elif presented:
+            explanation = "its controller does not use it, or this machine reaches another server at that address"
+            raise Inconclusive(f"{observation}, and the Secret has one for the host: {explanation}")
+        else:
+            return certificate
 
-    reasons = (
-        c if isinstance(c, str) else f"its certificate is for {_hosts(c)}" for c in certificates
-    )
-    return matching or "; ".join(reasons)
+    return "; ".join(reasons)
 
 
-def _hosts(certificate: Certificate) -> str:
+def _describe_hosts(certificate: Certificate) -> str:
     return ", ".join(certificate.names) or f"no host ({certificate.subject})"

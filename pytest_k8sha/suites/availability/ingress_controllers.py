@@ -46,14 +46,11 @@ class Finder(Protocol):
 def find_by_annotation(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001 - a `Finder`
     """Finds the Service by the annotation of the IngressClass."""
     service_name = annotations_of(kind).get(SERVICE, "")
-    return next(
-        (
-            s
-            for s in services
-            if f"{s['metadata']['namespace']}/{s['metadata']['name']}" == service_name
-        ),
-        None,
-    )
+    for service in services:
+        metadata = service["metadata"]
+        if f"{metadata['namespace']}/{metadata['name']}" == service_name:
+            return service
+    return None
 
 
 def find_by_address(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
@@ -64,20 +61,28 @@ def find_by_address(services: Sequence[Object], ingress: Object, kind: Object) -
 
 def find_by_labels(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
     """Finds the Service by the labels of a well-known controller's chart."""
-    controller = str(kind["spec"].get("controller", ""))
-    labels = next(
-        (c.service_labels for c in INGRESS_CONTROLLERS if controller.startswith(c.controller)), ""
-    )
-    chart_labels = dict(label.split("=") for label in labels.split(",")) if labels else {}
+    chart_labels = _chart_labels(str(kind["spec"].get("controller", "")))
     matching = [service for service in services if covers(chart_labels, labels_of(service))]
     exposed = [s for s in matching if s["spec"].get("type") in {"LoadBalancer", "NodePort"}]
+
     # A chart may create other Services with the same labels, such as Kong Manager.
-    web = [
-        s
-        for s in exposed
-        if any(port.get("port") in {80, 443} for port in s["spec"].get("ports") or [])
-    ]
-    return next(iter([*web, *exposed]), None)
+    for service in exposed:
+        ports = service["spec"].get("ports") or []
+        if any(port.get("port") in {80, 443} for port in ports):
+            return service
+
+    return exposed[0] if exposed else None
+
+
+def _chart_labels(controller_name: str) -> dict[str, str]:
+    """Returns the labels of a well-known controller's Service; empty for any other controller."""
+    for known in INGRESS_CONTROLLERS:
+        if not controller_name.startswith(known.controller):
+            continue
+        if not known.service_labels:
+            return {}
+        return dict(label.split("=") for label in known.service_labels.split(","))
+    return {}
 
 
 FINDERS: tuple[Finder, ...] = (find_by_annotation, find_by_address, find_by_labels)
@@ -105,10 +110,11 @@ def controller(
 ) -> Object | None:
     """Returns the Service of the controller that serves an Ingress of the class ``kind``. The finders in ``more`` are
     tried first."""
-    return next(
-        (s for finder in (*more, *FINDERS) if (s := finder(services, ingress, kind)) is not None),
-        None,
-    )
+    for finder in (*more, *FINDERS):
+        service = finder(services, ingress, kind)
+        if service is not None:
+            return service
+    return None
 
 
 def served_ingresses(
@@ -137,14 +143,18 @@ def served_ingresses(
 
         try:
             reachable.append(
-                ServedIngress(ingress, service, _target(cluster, inventory, ingress, service))
+                ServedIngress(
+                    ingress, service, _request_target(cluster, inventory, ingress, service)
+                )
             )
         except Inconclusive as error:
             judge.inconclusive(ingress, error.problem)
     return reachable
 
 
-def _target(cluster: Cluster, inventory: Inventory, ingress: Object, service: Object) -> Target:
+def _request_target(
+    cluster: Cluster, inventory: Inventory, ingress: Object, service: Object
+) -> Target:
     """Returns the controller's address with the host and path of the Ingress's first rule. Raises `Inconclusive` if it
     is unreachable from this machine."""
     rule = (ingress["spec"].get("rules") or [{}])[0]

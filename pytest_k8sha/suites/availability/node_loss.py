@@ -175,70 +175,92 @@ def kubelet(
     require_workloads(inventory)
     with suppress(Inconclusive, NotEvaluated):
         node = node or node_with_stateful_pods(inventory)
-
     node = node or choose_worker(inventory)
+
     traffic = Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
     loss = NodeLossResult(node, threshold, traffic, StateRecorder(cluster))
     with traffic, loss.recorder, ExitStack() as stack:
         _record_affected(cluster, inventory, loss)
         traffic.touched = {str(affected.workload) for affected in loss.shares}
+
         experiment = node_fault(
             cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within
         )
         with experiment.running() as running:
-            # Requests count only while the containers are running, not after the node is powered off.
             loss.began = running.report.injected[0]
             with traffic.fault("kubelet") as injected:
                 injected(*running.report.injected)
-                awaited = [
-                    s
-                    for s in loss.shares
-                    if s.tolerated is not None and s.tolerated <= threshold.within
-                ]
-                loss.recorder.until(  # only for the pods that the cluster can replace by itself
-                    lambda state: all(
-                        s.left(state) and (s.stateful or s.whole(state, node)) for s in awaited
-                    ),
-                    timeout=max(1.0, threshold.within - (clock.now() - loss.began)),
-                    what="the pods of the lost node are replaced",
-                )
+                _await_evictions(loss)
                 running.hold(HOLD_BEFORE_TAINT)
-                goal = "requests fail for each Service without a ready endpoint"
                 loss.recorder.until(
-                    lambda _: not _stale_frontends(loss), timeout=PROPAGATION_TIMEOUT, what=goal
+                    lambda _: not _stale_frontends(loss),
+                    timeout=PROPAGATION_TIMEOUT,
+                    what="requests fail for each Service without a ready endpoint",
                 )
                 loss.stale = _stale_frontends(loss)
 
+            # Requests count only while the containers are running, not after the node is powered off.
             traffic.stop()
-            stateful = [s for s in loss.shares if s.stateful]
+
+            stateful = [affected for affected in loss.shares if affected.stateful]
             if stateful:
                 # restoring the kubelet needs it too.
                 stack.callback(cluster.faults.resume_heartbeat, node)
                 cluster.faults.stop_heartbeat(node)
                 with _tainted_out_of_service(cluster, loss):
-                    loss.recorder.until(
-                        lambda state: all(s.is_recreated(state) for s in stateful),
-                        timeout=RECREATE_TIMEOUT,
-                        what="the StatefulSet pods are recreated",
-                    )
-                    loss.claims_after = {
-                        k: v for s in stateful for k, v in _claims(cluster, s).items()
-                    }
+                    _await_recreation(cluster, loss, stateful)
+
         loss.ended = clock.now()
     return loss
 
 
+def _await_evictions(loss: NodeLossResult) -> None:
+    """Waits until the cluster has done what it can without the out-of-service taint."""
+    limit = loss.threshold.within
+    # Pods that tolerate the loss for longer are not evicted in time, so waiting cannot help.
+    awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= limit]
+
+    def is_done(state: ClusterState) -> bool:
+        for affected in awaited:
+            if not affected.left(state):
+                return False
+            # A StatefulSet gets no replacement until the node is declared lost.
+            if not affected.stateful and not affected.whole(state, loss.node):
+                return False
+        return True
+
+    remaining = limit - (clock.now() - loss.began)
+    loss.recorder.until(
+        is_done, timeout=max(1.0, remaining), what="the pods of the lost node are replaced"
+    )
+
+
+def _await_recreation(
+    cluster: Cluster, loss: NodeLossResult, stateful: list[AffectedWorkload]
+) -> None:
+    """Waits for the new pods of the StatefulSets, and records which claims exist then."""
+    loss.recorder.until(
+        lambda state: all(affected.is_recreated(state) for affected in stateful),
+        timeout=RECREATE_TIMEOUT,
+        what="the StatefulSet pods are recreated",
+    )
+    for affected in stateful:
+        loss.claims_after |= _claim_uids(cluster, affected)
+
+
 def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
+    """Returns the Services that answered every request, although they once had no ready endpoint."""
     states = list(loss.recorder.within(loss.began))
-    return [
-        frontend
-        for frontend, probe in loss.traffic.probes
-        if any(
-            state.serving.get((frontend.namespace, frontend.name)) == frozenset()
-            for state in states
-        )
-        and all(sample.ok for sample in probe.samples() if sample.done >= loss.began)
-    ]
+    stale = []
+    for frontend, probe in loss.traffic.probes:
+        service = (frontend.namespace, frontend.name)
+        if not any(state.serving.get(service) == frozenset() for state in states):
+            continue
+
+        samples = [sample for sample in probe.samples() if sample.done >= loss.began]
+        if all(sample.ok for sample in samples):
+            stale.append(frontend)
+    return stale
 
 
 def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:
@@ -253,24 +275,20 @@ def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResul
         affected = AffectedWorkload(
             workload, pods, max(finite, default=0.0) if len(finite) == len(times) else None
         )
-        affected.claims = _claims(cluster, affected)
+        affected.claims = _claim_uids(cluster, affected)
         loss.shares.append(affected)
 
 
-def _claims(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
-    names = {
-        f"{template['metadata']['name']}-{pod.name}"
-        for template in affected.workload.spec.get("volumeClaimTemplates") or []
-        for pod in affected.pods
-    }
-    claims = {
-        n: cluster.resource("v1", "PersistentVolumeClaim").find(n, affected.workload.namespace)
-        for n in names
-    }
-    return {
-        f"{affected.workload.namespace}/{n}": c["metadata"]["uid"] if c else ""
-        for n, c in claims.items()
-    }
+def _claim_uids(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
+    """Returns the uid of each claim that a StatefulSet creates for these pods; empty if it is missing."""
+    namespace = affected.workload.namespace
+    uids = {}
+    for template in affected.workload.spec.get("volumeClaimTemplates") or []:
+        for pod in affected.pods:
+            name = f"{template['metadata']['name']}-{pod.name}"
+            claim = cluster.resource("v1", "PersistentVolumeClaim").find(name, namespace)
+            uids[f"{namespace}/{name}"] = claim["metadata"]["uid"] if claim else ""
+    return uids
 
 
 @contextmanager
@@ -382,12 +400,14 @@ def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWork
     name = f"{workload} free after the declaration"
     duration = MeasuredDuration.until(recreated, workload, fault, "freed", RECREATE_TIMEOUT, name)
     rule = f"once its node is declared lost, a pod is recreated with its name and claim within {RECREATE_TIMEOUT:g} s"
-    (duration.judge if kept == affected.claims else duration.missed)(
-        judge,
-        seen=f"{names}: one pod per name until the node was declared lost, {recreated.describe('recreated')}, "
-        f"{len(kept)} of {len(affected.claims)} claims kept",
-        rule=rule,
+    observation = (
+        f"{names}: one pod per name until the node was declared lost, {recreated.describe('recreated')}, "
+        f"{len(kept)} of {len(affected.claims)} claims kept"
     )
+    if kept == affected.claims:
+        duration.judge(judge, seen=observation, rule=rule)
+    else:
+        duration.missed(judge, seen=observation, rule=rule)
 
 
 def _inconclusive_reason(loss: NodeLossResult, affected: AffectedWorkload) -> str:

@@ -132,7 +132,7 @@ def _target_pods(
             labels[LABEL], labels, node["metadata"]["name"], image, (probe_pods.CONTROL,)
         )
         pod["metadata"]["namespace"] = namespace
-        service = _service(
+        service = _create_service(
             cluster, namespace, labels, type="NodePort", externalTrafficPolicy="Local"
         )
         address = node_address(cluster, [node], (), int(service["spec"]["ports"][0]["nodePort"]))
@@ -148,7 +148,9 @@ def _target_pods(
         yield targets[0], targets[1]
 
 
-def _service(cluster: Cluster, namespace: str, labels: dict[str, str], **fields: str) -> Object:
+def _create_service(
+    cluster: Cluster, namespace: str, labels: dict[str, str], **fields: str
+) -> Object:
     spec = {"selector": labels, "ports": [{"port": 80, "targetPort": probe_pods.CONTROL}], **fields}
     return cluster.resource("v1", "Service").create(
         {"metadata": {"name": labels[LABEL]}, "spec": spec}, namespace
@@ -181,7 +183,7 @@ def _cross_node_probes(
             ),
             (
                 f"connections of pods on node {node} to elsewhere",
-                _service(cluster, namespace, remote_labels),
+                _create_service(cluster, namespace, remote_labels),
                 node,
                 {},
             ),
@@ -360,59 +362,51 @@ def _disrupt_agents(
     action: str,
 ) -> Report:
     """Kills or deletes the agents, and waits until as many new ones are ready."""
-    namespaces, names = (
-        {pod["metadata"][key] for pod in node_agents} for key in ("namespace", "name")
-    )
-    title = f"network-agents-{action}"
-    risks = ["system", *CHECK_RISKS, "empty"]
+    namespaces = {pod["metadata"]["namespace"] for pod in node_agents}
+    names = {pod["metadata"]["name"] for pod in node_agents}
     limit = threshold.within
     experiment = pod_fault(
         cluster,
-        title,
+        f"network-agents-{action}",
         action,
         namespaces,
         names,
-        accept=risks,
+        accept=["system", *CHECK_RISKS, "empty"],
         prove_within=limit,
         recover_within=limit,
     )
-    old = {
-        container_id
-        for pod in agents(cluster).get(node, [])
-        for container_id in _container_ids(pod)
-    }
+
+    # A killed agent keeps its pod, so only the container ID tells a new agent from an old one.
+    old_ids: set[str] = set()
+    for pod in agents(cluster).get(node, []):
+        old_ids |= _container_ids(pod)
+
+    def new_agents() -> list[Object]:
+        ready = agents(cluster).get(node, [])
+        return [pod for pod in ready if _container_ids(pod).isdisjoint(old_ids)]
+
     with experiment.judged(judge) as live:
         try:
             eventually(
-                lambda: [
-                    p for p in agents(cluster).get(node, []) if _container_ids(p).isdisjoint(old)
-                ],
+                new_agents,
                 what=f"new agents are ready on {node}",
-                timeout=threshold.within,
+                timeout=limit,
                 interval=0.3,
                 growth=1.0,
                 accept=lambda ready: len(ready) >= len(node_agents),
                 describe=lambda ready: f"{len(ready)} of {len(node_agents)}",
             )
         except WaitTimeout as error:
-            subject = Subject(f"the agents of node {node}", ObjectRef("Node", node))
-            problem = (
-                f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s"
-            )
-            rule = f"network agents are ready again within {limit:g} s ({threshold.source})"
-            remedy, name = (
-                "see the events and the log of the DaemonSet's pod on that node",
-                f"Node {node}",
-            )
             judge.failed(
-                subject,
-                seen=problem,
-                rule=rule,
-                remedy=remedy,
-                name=name,
+                Subject(f"the agents of node {node}", ObjectRef("Node", node)),
+                seen=f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s",
+                rule=f"network agents are ready again within {limit:g} s ({threshold.source})",
+                remedy="see the events and the log of the DaemonSet's pod on that node",
+                name=f"Node {node}",
                 code="network-agents-not-ready",
             )
         live.hold(OBSERVE_SECONDS)
+
     return live.report
 
 

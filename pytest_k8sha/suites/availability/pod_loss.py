@@ -315,48 +315,52 @@ def unready(
     require_workloads(inventory)
     frontends = service_frontends.fronts(inventory)
     served = {str(frontend.workload) for frontend in frontends}
-    targets = {str(t.workload): t for t in choose_targets(inventory) if str(t.workload) in served}
-    report_untouched(judge, [w for w in inventory.scalable if str(w) in served], targets.values())
-    backends = [
-        (front, targets[str(front.workload)])
-        for front in frontends
-        if str(front.workload) in targets
-    ]
-    if not backends:
+    targets = [target for target in choose_targets(inventory) if str(target.workload) in served]
+    report_untouched(judge, [w for w in inventory.scalable if str(w) in served], targets)
+    if not targets:
         return
 
-    freeze = experiment(cluster, "unready", "freeze", [*targets.values()], threshold)
+    freeze = experiment(cluster, "unready", "freeze", targets, threshold)
     with StateRecorder(cluster) as recorder:
-        for target in targets.values():
+        for target in targets:
             target.record_pod(recorder.last)
 
         with freeze.judged(judge):
             started_at = freeze.report.injected[0]
-            frozen = confirmed_targets(judge, [*targets.values()], freeze.report.targets)
-            frozen_pods = [
-                (front, t.pod) for front, t in backends if t.pod is not None and t in frozen
-            ]
-            recorder.until(
-                lambda state: all(
-                    pod.uid not in _endpoints(state, frontend) for frontend, pod in frozen_pods
-                ),
-                timeout=threshold.within,
-                what="the Services remove the frozen pods from their endpoints",
-            )
+            frozen = confirmed_targets(judge, targets, freeze.report.targets)
+            backends = _backends(frontends, frozen)
+
+            def are_removed(state: ClusterState) -> bool:
+                return all(pod.uid not in _endpoints(state, front) for front, pod in backends)
+
+            goal = "the Services remove the frozen pods from their endpoints"
+            recorder.until(are_removed, timeout=threshold.within, what=goal)
             thawed = clock.now()
 
-        recorder.until(
-            lambda state: (
-                state.asked > thawed + _LIVENESS_DELAY
-                and all(pod.uid in _endpoints(state, frontend) for frontend, pod in frozen_pods)
-            ),
-            timeout=threshold.within,
-            what="the Services add the pods to their endpoints again",
-        )
+        def are_back(state: ClusterState) -> bool:
+            if state.asked <= thawed + _LIVENESS_DELAY:
+                return False
+            return all(pod.uid in _endpoints(state, front) for front, pod in backends)
 
-    kills = liveness_kills(cluster, {pod.uid for _, pod in frozen_pods})
-    for frontend, pod in frozen_pods:
+        goal = "the Services add the pods to their endpoints again"
+        recorder.until(are_back, timeout=threshold.within, what=goal)
+
+    kills = liveness_kills(cluster, {pod.uid for _, pod in backends})
+    for frontend, pod in backends:
         _judge_unready(judge, recorder, frontend, pod, (started_at, thawed), threshold, kills)
+
+
+def _backends(
+    frontends: Iterable[service_frontends.ServiceFrontend], targets: Iterable[PodTarget]
+) -> list[tuple[service_frontends.ServiceFrontend, PodState]]:
+    """Pairs each Service with the targeted pod of its workload, if there is one."""
+    pod_by_workload = {str(target.workload): target.pod for target in targets}
+    backends = []
+    for frontend in frontends:
+        pod = pod_by_workload.get(str(frontend.workload))
+        if pod is not None:
+            backends.append((frontend, pod))
+    return backends
 
 
 def _endpoints(state: ClusterState, frontend: service_frontends.ServiceFrontend) -> frozenset[str]:

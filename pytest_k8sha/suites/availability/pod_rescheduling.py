@@ -84,11 +84,13 @@ def watched(inventory: Inventory, nodes: Container[str]) -> list[AffectedWorkloa
     for workload in inventory.scalable:
         pods = [p for p in inventory.pods_of(workload) if stands_on(p, nodes) and is_ready(p)]
         if pods:
-            affected.append(_affected(Subject(workload), workload, pods, workload.replicas))
+            affected.append(
+                _affected_workload(Subject(workload), workload, pods, workload.replicas)
+            )
     return affected
 
 
-def _affected(
+def _affected_workload(
     name: str, workload: Workload | None, pods: list[dict[str, Any]], replicas: int
 ) -> AffectedWorkload:
     times = [toleration(pod) for pod in pods]
@@ -144,7 +146,9 @@ class Rescheduling:
             raise Inconclusive(f"the canary was meant for {domain}, but was scheduled on {node}")
 
         self._judges = judges
-        self._control = _affected("the canary", None, canary.pods(cluster, namespace, "canary"), 1)
+        self._control = _affected_workload(
+            "the canary", None, canary.pods(cluster, namespace, "canary"), 1
+        )
         degraded = _await_incomplete(cluster, inventory, domain.nodes)
         for judge in judges.values():
             for name, readiness in degraded.items():
@@ -200,9 +204,8 @@ class Rescheduling:
                 seconds = (steady.ended or 0.0) - recover.began
                 judge.measure(f"{domain.sort} back after its loss", round(seconds, 2), "s")
             else:
-                judge.inconclusive(
-                    domain, f"it did not come back: {(steady if recover.ok else recover).said}"
-                )
+                failed_phase = steady if recover.ok else recover
+                judge.inconclusive(domain, f"it did not come back: {failed_phase.said}")
 
         cluster = self._loss.cluster
         inventory = self._loss.inventory
@@ -259,14 +262,14 @@ def _refresh_pods(cluster: Cluster, inventory: Inventory) -> None:
 
 def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, str]:
     """Returns the Ready condition of each other node, and the time of its last change."""
-    return {
-        node["metadata"][
-            "name"
-        ]: f"{condition['status']} since {condition.get('lastTransitionTime')}"
-        for node in cluster.resource("v1", "Node").list()
-        for condition in node["status"].get("conditions") or []
-        if condition["type"] == "Ready" and node["metadata"]["name"] not in lost
-    }
+    readiness = {}
+    for node in cluster.resource("v1", "Node").list():
+        name = node["metadata"]["name"]
+        for condition in node["status"].get("conditions") or []:
+            if condition["type"] == "Ready" and name not in lost:
+                since = condition.get("lastTransitionTime")
+                readiness[name] = f"{condition['status']} since {since}"
+    return readiness
 
 
 @dataclass
@@ -283,24 +286,33 @@ class _Loss:
     def await_replacements(
         self, control: AffectedWorkload, subjects: list[AffectedWorkload]
     ) -> None:
+        """Waits until the pods are evicted and replaced, or until waiting cannot change the verdict."""
         tracked = [control, *subjects]
-        awaited = [s for s in subjects if not s.tolerates_loss(self.allowed)]
+        awaited = [subject for subject in subjects if not subject.tolerates_loss(self.allowed)]
+
         # Always wait for the canary, which is the positive control.
         canary_timeout = NODE_EVICTION_INTERVAL * len(self.place.nodes) + SCHEDULING_TIMEOUT
         self._wait(lambda: control.done, max(self._remaining, canary_timeout), tracked)
-        if control.done:
-            self._wait(lambda: all(s.gone for s in awaited), self._remaining, tracked)
-            self._wait(
-                lambda: all(s.done for s in awaited),
-                min(SCHEDULING_TIMEOUT, self._remaining),
-                tracked,
-            )
-            no_autoscaler = self.cluster.state.made
-            self._wait(
-                lambda: all(s.done or (no_autoscaler and s.waiting) for s in awaited),
-                self._remaining,
-                tracked,
-            )
+        if not control.done:
+            return
+
+        def are_evicted() -> bool:
+            return all(subject.gone for subject in awaited)
+
+        def are_replaced() -> bool:
+            return all(subject.done for subject in awaited)
+
+        def are_replaced_or_unschedulable() -> bool:
+            return all(subject.done or subject.waiting for subject in awaited)
+
+        self._wait(are_evicted, self._remaining, tracked)
+        self._wait(are_replaced, min(SCHEDULING_TIMEOUT, self._remaining), tracked)
+
+        # A cluster that the run created has no autoscaler, so an unschedulable pod stays so.
+        if self.cluster.state.made:
+            self._wait(are_replaced_or_unschedulable, self._remaining, tracked)
+        else:
+            self._wait(are_replaced, self._remaining, tracked)
 
     def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
         description = f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
@@ -313,7 +325,10 @@ class _Loss:
             for name, was in self.others.items()
             if now.get(name, "gone") != was
         }
-        for subject in subjects if control.done else ():
+        if not control.done:
+            return
+
+        for subject in subjects:
             if changed and not subject.done and subject.tolerated is not None:
                 details = ", ".join(
                     f"{name} ({readiness})" for name, readiness in sorted(changed.items())
@@ -322,9 +337,9 @@ class _Loss:
                     subject.name, f"the readiness of other nodes changed meanwhile: {details}"
                 )
             else:
-                self._judge(subject)
+                self._judge_workload(subject)
 
-        if control.done and not subjects:
+        if not subjects:
             self.judge.passed(
                 "the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}"
             )
@@ -350,31 +365,35 @@ class _Loss:
         wait_at_most(poll, goal=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
-        requested = clock.now() - self.begun
+        """Lists the pods once, and records which workloads are evicted or replaced by now."""
+        asked = clock.now() - self.begun
         pods = self.cluster.resource("v1", "Pod").list()
         replica_sets = self.cluster.resource("apps/v1", "ReplicaSet").list()
-        times = {"asked": requested, "answered": clock.now() - self.begun}
+        answered = clock.now() - self.begun
+
         self.inventory.pods = pods
         self.inventory.replica_sets = replica_sets
+
         for subject in workloads:
             workload_pods = self._pods_of(subject, pods)
-            lost = [
-                p
-                for p in workload_pods
-                if name_of(p) in subject.names and stands_on(p, self.place.nodes)
-            ]
-            elsewhere = [
-                p
-                for p in workload_pods
-                if p["spec"].get("nodeName") and not stands_on(p, self.place.nodes)
-            ]
-            ready = [p for p in elsewhere if is_ready(p)]
-            subject.least = min(subject.least, len(ready))
-            subject.evicted.look(
-                so=all(p["metadata"].get("deletionTimestamp") for p in lost), **times
-            )
-            subject.replaced.look(so=subject.gone and len(ready) >= subject.wanted, **times)
-            subject.waiting = next((m for m in map(_unscheduled, workload_pods) if m), "")
+            lost = []
+            ready_elsewhere = 0
+            for pod in workload_pods:
+                if stands_on(pod, self.place.nodes):
+                    if name_of(pod) in subject.names:
+                        lost.append(pod)
+                elif pod["spec"].get("nodeName") and is_ready(pod):
+                    ready_elsewhere += 1
+            subject.least = min(subject.least, ready_elsewhere)
+
+            # Without its kubelet, an evicted pod stays Terminating.
+            is_evicted = all(pod["metadata"].get("deletionTimestamp") for pod in lost)
+            subject.evicted.look(so=is_evicted, asked=asked, answered=answered)
+            is_replaced = subject.gone and ready_elsewhere >= subject.wanted
+            subject.replaced.look(so=is_replaced, asked=asked, answered=answered)
+
+            reasons = [reason for reason in map(_why_unscheduled, workload_pods) if reason]
+            subject.waiting = reasons[0] if reasons else ""
 
     def _pods_of(
         self, subject: AffectedWorkload, pods: list[dict[str, Any]]
@@ -392,7 +411,7 @@ class _Loss:
             if p["metadata"].get("namespace") == subject.workload.namespace and name_of(p) in names
         ]
 
-    def _judge(self, subject: AffectedWorkload) -> None:
+    def _judge_workload(self, subject: AffectedWorkload) -> None:
         judge = self.judge
         where = f"its pod on {self.place}"
         progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
@@ -446,7 +465,7 @@ class _Loss:
             self.judge.measure(name, hi, "s", lo=lo, hi=hi)
 
 
-def _unscheduled(pod: dict[str, Any]) -> str:
+def _why_unscheduled(pod: dict[str, Any]) -> str:
     for condition in (pod.get("status") or {}).get("conditions") or []:
         if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
             return f"{pod['metadata']['name']} is {condition.get('reason')}: {condition.get('message')}"

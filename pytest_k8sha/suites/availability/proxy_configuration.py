@@ -35,51 +35,22 @@ def judge_files(
     """Fails each ConfigMap that has an error, or a warning with one of these cause codes. The files of one namespace
     are compared with each other. ``preprocessed`` finds a line that makes the rules skip a file."""
     text_format = replace(text_format, preprocessed=preprocessed or text_format.preprocessed)
+    mounted = dict.fromkeys(_mounted_config_maps(cluster, namespaces, text_format.program.lower()))
+
     by_namespace: dict[str, dict[str, Object]] = {}
-    for namespace, name in dict.fromkeys(
-        _mounted(cluster, namespaces, text_format.program.lower())
-    ):
+    for namespace, name in mounted:
         config_map = cluster.resource("v1", "ConfigMap").find(name, namespace)
-        if config_map:
-            by_namespace.setdefault(namespace, {})[name] = config_map
-            for key in text_files.templates_in(config_map, text_format):
-                judge.skipped(config_map, f"{key} is a template")
-        else:
-            judge.skipped(
-                ObjectRef("ConfigMap", name, namespace),
-                "a workload mounts it, but it does not exist",
-            )
+        if not config_map:
+            ref = ObjectRef("ConfigMap", name, namespace)
+            judge.skipped(ref, "a workload mounts it, but it does not exist")
+            continue
+
+        by_namespace.setdefault(namespace, {})[name] = config_map
+        for key in text_files.templates_in(config_map, text_format):
+            judge.skipped(config_map, f"{key} is a template")
 
     for config_maps in by_namespace.values():
-        checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
-        names = {name_of(obj) for obj in checked}
-        failing = (
-            mistake
-            for mistake in mistakes
-            if severity_of(mistake) == "error" or mistake.code in warnings
-        )
-        by_name = grouped((name_of(source_of(mistake).obj), mistake) for mistake in failing)
-        for name, config_map in config_maps.items():
-            errors = by_name.get(name, [])
-            unchecked = text_files.unchecked_in(config_map, [text_format])
-            reasons = "; ".join(
-                f"{key}: {reason}"
-                for key, reason in unchecked.items()
-                if reason != skipped.TEMPLATE
-            )
-            if not errors and (name not in names or skipped.PREPROCESSED in unchecked.values()):
-                if reasons:
-                    judge.inconclusive(config_map, f"its file was not checked ({reasons})")
-                continue
-
-            judge.that(
-                not errors,
-                config_map,
-                seen="; ".join(f"{source_of(m).path[-1]}: {m.seen}" for m in errors)
-                or "no rule found an error",
-                remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
-                code=code_of("misconfigured", (mistake.code for mistake in errors)),
-            )
+        _judge_config_maps(judge, config_maps, text_format, warnings)
 
     if not judge.findings:
         raise SystemAbsent(
@@ -87,19 +58,56 @@ def judge_files(
         )
 
 
-def _mounted(
+def _judge_config_maps(
+    judge: Judge, config_maps: dict[str, Object], text_format: TextFormat, warnings: Collection[str]
+) -> None:
+    """Lints the ConfigMaps of one namespace together, and reports one finding for each."""
+    checked, mistakes = text_files.lint_config_maps(config_maps.values(), [text_format])
+    checked_names = {name_of(obj) for obj in checked}
+    failing = [m for m in mistakes if severity_of(m) == "error" or m.code in warnings]
+    errors_by_name = grouped((name_of(source_of(mistake).obj), mistake) for mistake in failing)
+
+    for name, config_map in config_maps.items():
+        errors = errors_by_name.get(name, [])
+        unchecked = text_files.unchecked_in(config_map, [text_format])
+
+        # Having no error proves nothing about a file that the rules did not read.
+        if not errors and (name not in checked_names or skipped.PREPROCESSED in unchecked.values()):
+            # Templates are already reported as skipped.
+            reasons = [f"{key}: {why}" for key, why in unchecked.items() if why != skipped.TEMPLATE]
+            if reasons:
+                judge.inconclusive(config_map, f"its file was not checked ({'; '.join(reasons)})")
+            continue
+
+        observations = [f"{source_of(error).path[-1]}: {error.seen}" for error in errors]
+        remedies = dict.fromkeys(error.remedy for error in errors)
+        judge.that(
+            not errors,
+            config_map,
+            seen="; ".join(observations) or "no rule found an error",
+            remedy="; ".join(remedies),
+            code=code_of("misconfigured", (error.code for error in errors)),
+        )
+
+
+def _mounted_config_maps(
     cluster: Cluster, namespaces: Collection[str], program: str
 ) -> Iterator[tuple[str, str]]:
     """Yields the namespace and name of the ConfigMaps of each workload that has the program in the name of an image."""
+    workloads: list[Object] = []
     for kind in ("Deployment", "DaemonSet", "StatefulSet"):
-        lists = [cluster.snapshot.current("apps/v1", kind, namespace) for namespace in namespaces]
-        for workload in (
-            obj for objects in lists or [cluster.snapshot.list("apps/v1", kind)] for obj in objects
-        ):
-            spec = workload["spec"]["template"]["spec"]
-            if any(
-                program in container.get("image", "").rpartition("/")[2]
-                for container in spec["containers"]
-            ):
-                names = (value_at(volume, "configMap.name") for volume in spec.get("volumes") or ())
-                yield from ((workload["metadata"]["namespace"], name) for name in names if name)
+        for namespace in namespaces:
+            workloads += cluster.snapshot.current("apps/v1", kind, namespace)
+        if not namespaces:
+            workloads += cluster.snapshot.list("apps/v1", kind)
+
+    for workload in workloads:
+        spec = workload["spec"]["template"]["spec"]
+        images = [container.get("image", "").rpartition("/")[2] for container in spec["containers"]]
+        if not any(program in image for image in images):
+            continue
+
+        for volume in spec.get("volumes") or ():
+            name = value_at(volume, "configMap.name")
+            if name:
+                yield workload["metadata"]["namespace"], name

@@ -39,8 +39,25 @@ BACKUP_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:
 
 @dataclass(frozen=True)
 class Storage:
-    """One resource kind of a storage system. ``wrong`` yields the problems of an object; ``applies`` returns the reason
-    to skip the object, or an empty string. ``fix`` is as for `resource_check`."""
+    """A rule for the custom resources in which a storage system reports its health.
+
+    Return it from the hook ``pytest_k8sha_storage_systems``. AVL-STO-004 then fails each object of
+    the kind for which ``wrong`` yields a problem::
+
+        def offline(pool):
+            state = pool.get("status", {}).get("pool_status")
+            if state != "Online":
+                yield f"it is {state or 'of unknown health'}"
+
+
+        def pytest_k8sha_storage_systems(config):
+            rule = "every pool is online"
+            remedy = "check the pool's node"
+            return [Storage("openebs.io/v1beta3", "DiskPool", rule, remedy, offline)]
+
+    ``applies`` returns the reason to skip an object, or an empty string. ``fix`` is as for
+    `resource_check`.
+    """
 
     api_version: str
     kind: str
@@ -56,34 +73,45 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
     served = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
     installed = [system for system in systems if (system.api_version, system.kind) in served]
     if not installed:
-        raise NotEvaluated(
-            f"the cluster serves no {' and no '.join(system.kind for system in systems)}"
-        )
+        kinds = " and no ".join(system.kind for system in systems)
+        raise NotEvaluated(f"the cluster serves no {kinds}")
 
     findings = []
     for system in installed:
-        build_fix = partial(system.fix, cluster) if system.fix else None
         for resource in cluster.resource(system.api_version, system.kind).list():
-            reason = system.applies(resource)
-            if reason:
-                findings.append(Finding.skipped(resource, reason))
-                continue
-
-            problems = combine(system.wrong(resource), system.remedy)
-            [problem] = problems or [Problem("no problems found", remedy=system.remedy)]
-            fix = fix_for(resource, problem, build_fix) if problems else None
-            rule = system.rule
-            remedy = problem.remedy
-            code = problem.code
-            finding = Finding.that(
-                not problems, resource, str(problem), rule=rule, remedy=remedy, code=code, fix=fix
-            )
-            findings.append(finding)
+            findings.append(_finding_for(cluster, system, resource))
 
     if not findings:
-        raise NotEvaluated(f"there is no {' and no '.join(system.kind for system in installed)}")
+        kinds = " and no ".join(system.kind for system in installed)
+        raise NotEvaluated(f"there is no {kinds}")
 
     judge.add(findings)
+
+
+def _finding_for(cluster: Cluster, system: Storage, resource: Object) -> Finding:
+    """Applies the rule of a storage system to one object. All its problems share one finding."""
+    skip_reason = system.applies(resource)
+    if skip_reason:
+        return Finding.skipped(resource, skip_reason)
+
+    problems = combine(system.wrong(resource), system.remedy)
+    if problems:
+        [problem] = problems
+        build_fix = partial(system.fix, cluster) if system.fix else None
+        fix = fix_for(resource, problem, build_fix)
+    else:
+        problem = Problem("no problems found", remedy=system.remedy)
+        fix = None
+
+    return Finding.that(
+        not problems,
+        resource,
+        str(problem),
+        rule=system.rule,
+        remedy=problem.remedy,
+        code=problem.code,
+        fix=fix,
+    )
 
 
 def report_problems(

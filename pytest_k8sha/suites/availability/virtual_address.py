@@ -93,24 +93,38 @@ class BalancerHosts:
         self.system = systems_by_name()[plan.system]
 
     def read(self) -> Reading:
+        """Asks all hosts at once for their addresses, and whether their proxy runs."""
         running = self.plan.running or self.system.running
         command = f"if ({running}) >/dev/null 2>&1; then echo {_RUNNING}; fi; ip -o address show"
-        hosts = self.plan.hosts
-        jobs = {
-            name: partial(perform, [*argv, command], timeout=READ_TIMEOUT)
-            for name, argv in hosts.items()
-        }
+        jobs = {}
+        for name, argv in self.plan.hosts.items():
+            jobs[name] = partial(perform, [*argv, command], timeout=READ_TIMEOUT)
+
         began = clock.now()
         answers = at_once(jobs, READ_TIMEOUT + 1)
-        texts = {name: text for name in jobs if isinstance(text := answers.get(name), str)}
-        outputs = {name: text for name, text in texts.items() if _ADDRESS.search(text)}
-        errors = {name: str(answers.get(name) or "no answer") for name in jobs if name not in texts}
-        errors |= {name: "its command printed no address" for name in texts if name not in outputs}
-        holders = tuple(
-            name for name, text in outputs.items() if self.plan.address in _ADDRESS.findall(text)
-        )
-        stopped = tuple(name for name, text in outputs.items() if _RUNNING not in text.split())
-        return Reading(began, clock.now(), holders, stopped, errors)
+
+        holders = []
+        stopped = []
+        unanswered = {}
+        without_address = {}
+        for name in jobs:
+            answer = answers.get(name)
+            if not isinstance(answer, str):
+                unanswered[name] = str(answer or "no answer")
+                continue
+
+            addresses = _ADDRESS.findall(answer)
+            if not addresses:
+                without_address[name] = "its command printed no address"
+                continue
+
+            if self.plan.address in addresses:
+                holders.append(name)
+            if _RUNNING not in answer.split():
+                stopped.append(name)
+
+        errors = unanswered | without_address
+        return Reading(began, clock.now(), tuple(holders), tuple(stopped), errors)
 
     @contextmanager
     def watching(self) -> Iterator[list[Reading]]:
@@ -141,7 +155,7 @@ class BalancerHosts:
         try:
             fault = Fault(f"the proxy on {host} is stopped", clock.now())
             perform(stop, timeout=TIMEOUT)
-            fault.end = self._await(host, is_stopped=True).ended
+            fault.end = self._await_proxy(host, is_stopped=True).ended
             yield fault
             if host not in self.read().stopped:
                 problem = f"the proxy on {host} did not stay stopped"
@@ -150,12 +164,12 @@ class BalancerHosts:
                 )
         finally:
             perform(start, timeout=TIMEOUT)
-            self._await(host, is_stopped=False)
+            self._await_proxy(host, is_stopped=False)
             undo.end(cluster, entry)
 
         fault.undone = clock.now()
 
-    def _await(self, host: str, *, is_stopped: bool) -> Reading:
+    def _await_proxy(self, host: str, *, is_stopped: bool) -> Reading:
         try:
             return eventually(
                 self.read,
@@ -173,7 +187,7 @@ class BalancerHosts:
             ) from error
 
 
-def _hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
+def _declared_hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
     if cluster.name not in plan.balancers:
         remedy = "declare them under `balancers` in the federation plan"
         raise SystemAbsent("no load balancer hosts are declared", remedy=remedy)
@@ -194,7 +208,7 @@ def check_holder(cluster: Cluster, federation_plan: Plan, judge: Judge) -> None:
     """The check fails when no host holds the address, two hosts do, or the proxy does not run on a
     host. The hosts are declared under `balancers` in the federation plan.
     """
-    hosts = _hosts(cluster, federation_plan)
+    hosts = _declared_hosts(cluster, federation_plan)
     judge_state(judge, hosts, _observe(hosts))
 
 
@@ -262,12 +276,11 @@ def check_move(
     availability: Callable[..., Probe],
     judge: Judge,
 ) -> None:
-    """Stops the proxy of the holder, and starts it again. The address may then move back, which is
-    measured too.
+    """Stops the proxy on the host that holds the address, and starts it again.
 
-    The check stops the proxy on the host that holds the address. It fails if the address stays, or
-    if two hosts hold it. It also fails if the API is unavailable for more than 10 s
-    (`--k8sha-goal api=20s`), including when the proxy is back.
+    The check fails if the address stays, or if two hosts hold it. It also fails if the API is
+    unavailable for more than 10 s (`--k8sha-goal api=20s`), including when the proxy is back and
+    the address may move back.
 
     The experiment runs `ip -o address show` on every host, with a pause of 0.2 s between readings.
     Use SSH's `ControlMaster` to keep that fast. Two holders count after half a second, because VRRP
@@ -277,7 +290,7 @@ def check_move(
     The experiment fails without `track_script`, with a weight of 2 for priorities 10 apart, and
     with different router ids.
     """
-    hosts = _hosts(cluster, federation_plan)
+    hosts = _declared_hosts(cluster, federation_plan)
     limit = goals["api"]
     holder = judge_state(judge, hosts, _observe(hosts))
     if not holder:

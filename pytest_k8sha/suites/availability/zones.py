@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.failure_domains import Place
     from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.rules.judge import Judge
+    from pytest_k8sha.rules.workloads.model import Workload
     from pytest_k8sha.suites.availability.pod_rescheduling import Rescheduling
 
 
@@ -53,11 +54,11 @@ def lose(
     require_workloads(inventory)
     failure_domain = choose(inventory)
     nodes = failure_domain.nodes
-    domain = str(failure_domain) if failure_domain.zone else f"node {failure_domain}"
     engine = rescheduling.engine if rescheduling else None
     experiment = node_fault(
         cluster, "zone", "stop", nodes, prove_within=threshold.within, engine=engine
     )
+
     frontends = service_frontends.fronts(inventory)
     with (
         Traffic(cluster, frontends, threshold, avoid=sorted(nodes)) as traffic,
@@ -65,49 +66,58 @@ def lose(
     ):
         before = recorder.last
         with experiment.judged(judge):
-            traffic.mark(f"{domain} is lost", experiment.report.injected)
+            traffic.mark(f"{_describe(failure_domain)} is lost", experiment.report.injected)
             waiter = threading.Thread(
-                target=_until_recovered, args=(traffic, threshold), name="users", daemon=True
+                target=_halt_after_recovery, args=(traffic, threshold), name="users", daemon=True
             )
             waiter.start()
             if rescheduling:
                 rescheduling.observe(experiment)
-
             waiter.join()  # each of its waits has a deadline
             traffic.stop()  # errors while the nodes return are not part of the loss
 
-    traffic.touched = touched = {
-        str(w) for w in inventory.scalable if any(p.node in nodes for p in before.ready(w))
-    }
+    affected = []
     for workload in inventory.scalable:
-        ready = before.ready(workload)
-        survivors = [pod for pod in ready if pod.node not in nodes]
-        if str(workload) not in touched:
-            judge.skipped(workload, f"none of its {len(ready)} ready pods was in {domain}")
-            continue
+        ready_on = [pod.node for pod in before.ready(workload)]
+        if any(node in nodes for node in ready_on):
+            affected.append(workload)
+            _judge_survivors(judge, workload, ready_on, failure_domain)
+        else:
+            domain = _describe(failure_domain)
+            judge.skipped(workload, f"none of its {len(ready_on)} ready pods was in {domain}")
 
-        scale_up = (
-            shared_claims.qualified(workload, "run two or more replicas") + "; "
-            if workload.replicas < 2
-            else ""
-        )
-        judge.that(
-            bool(survivors),
-            workload,
-            seen=f"{len(survivors)} of {len(ready)} ready pods were outside of {domain} when it was lost",
-            rule="some ready pods are outside the lost zone or node",
-            remedy=f"{scale_up}spread the pods by a topologySpreadConstraint on {ZONE if failure_domain.zone else HOST}"
-            ", with whenUnsatisfiable: DoNotSchedule",
-            code="single-zone" if failure_domain.zone else "single-node",
-        )
-
+    traffic.touched = {str(workload) for workload in affected}
     traffic.judge(judge)
-    traffic.judge_unasked(judge, [w for w in inventory.scalable if str(w) in touched])
+    traffic.judge_unasked(judge, affected)
     if rescheduling:
         rescheduling.finish(experiment)
 
 
-def _until_recovered(traffic: Traffic, threshold: TrialThreshold) -> None:
+def _describe(domain: Place) -> str:
+    return str(domain) if domain.zone else f"node {domain}"
+
+
+def _judge_survivors(judge: Judge, workload: Workload, ready_on: list[str], lost: Place) -> None:
+    """Checks that a ready pod was outside the lost zone or node. ``ready_on`` has the node of each."""
+    survivors = sum(node not in lost.nodes for node in ready_on)
+
+    topology_key = ZONE if lost.zone else HOST
+    remedy = f"spread the pods by a topologySpreadConstraint on {topology_key}, with whenUnsatisfiable: DoNotSchedule"
+    if workload.replicas < 2:
+        scale_up = shared_claims.qualified(workload, "run two or more replicas")
+        remedy = f"{scale_up}; {remedy}"
+
+    judge.that(
+        survivors > 0,
+        workload,
+        seen=f"{survivors} of {len(ready_on)} ready pods were outside of {_describe(lost)} when it was lost",
+        rule="some ready pods are outside the lost zone or node",
+        remedy=remedy,
+        code="single-zone" if lost.zone else "single-node",
+    )
+
+
+def _halt_after_recovery(traffic: Traffic, threshold: TrialThreshold) -> None:
     """Ends the requests once the Services have recovered: a longer wait for pods would dilute their errors."""
     traffic.settle(threshold.within)
     traffic.measurement.halt()

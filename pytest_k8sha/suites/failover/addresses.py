@@ -56,7 +56,7 @@ class Addressing:
         ]
 
 
-def _read(plan: Plan, cluster: Cluster) -> Addressing:
+def _read_addressing(plan: Plan, cluster: Cluster) -> Addressing:
     declared = (
         plan.ranges[cluster.name].model_dump(by_alias=True) if cluster.name in plan.ranges else {}
     )
@@ -107,48 +107,61 @@ def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judg
     pair inconclusive. Node addresses are not compared.
     """
     judge_connected(
-        judge, read_all(judge, fleet_overview, partial(_read, federation_plan)), federation_plan
+        judge,
+        read_all(judge, fleet_overview, partial(_read_addressing, federation_plan)),
+        federation_plan,
     )
 
 
 def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan) -> None:
+    """Checks each pair of clusters for overlaps in the ranges that are routed between them."""
     for first, second in combinations(sorted(clusters), 2):
-        pair = ObjectRef.for_name(f"clusters {first} and {second}")
-        networks = list(_networks(clusters, first, second, plan))
-        if not networks:
-            judge.skipped(
-                pair, "no connection is known; declare one under `networks` in the federation plan"
-            )
-            continue
-
-        routed = {purpose for _, purposes in networks for purpose in purposes}
-        connection = f"connected by {' and '.join(sorted({name for name, _ in networks}))}"
-        overlaps = address_ranges.overlaps_between(
-            clusters[first].ranges, clusters[second].ranges, routed
-        )
-        unknown = [
-            f"the {NOUNS[purpose]} of {name} is unknown; {DECLARE}"
-            for name in (first, second)
-            # pools are optional.
-            for purpose in sorted(routed - clusters[name].purposes - {"load-balancers"})
-        ]
-        unknown += [*clusters[first].invalid, *clusters[second].invalid]
-        if overlaps:
-            texts = [f"the {a} of {first} overlaps the {b} of {second}" for a, b in overlaps]
-            judge.failed(pair, seen=f"{connection}, but {_listed(texts)}", code=_code(overlaps))
-        elif unknown:
-            judge.inconclusive(pair, unknown[0])
-        else:
-            judge.passed(
-                pair,
-                f"{connection}; no routed range ({', '.join(sorted(routed))}) overlaps another",
-            )
+        _judge_pair(judge, clusters, first, second, plan)
 
     if not judge.findings:
         raise NotEvaluated("there is only one cluster")
 
 
-def _networks(
+def _judge_pair(
+    judge: Judge, clusters: Mapping[str, Addressing], first: str, second: str, plan: Plan
+) -> None:
+    pair = ObjectRef.for_name(f"clusters {first} and {second}")
+
+    networks = set()
+    routed: set[Purpose] = set()
+    for network, purposes in _connecting_networks(clusters, first, second, plan):
+        networks.add(network)
+        routed.update(purposes)
+    if not networks:
+        reason = "no connection is known; declare one under `networks` in the federation plan"
+        judge.skipped(pair, reason)
+        return
+
+    connection = f"connected by {' and '.join(sorted(networks))}"
+    overlaps = address_ranges.overlaps_between(
+        clusters[first].ranges, clusters[second].ranges, routed
+    )
+    if overlaps:
+        texts = [f"the {a} of {first} overlaps the {b} of {second}" for a, b in overlaps]
+        observation = f"{connection}, but {_join_overlaps(texts)}"
+        judge.failed(pair, seen=observation, code=_overlap_code(overlaps))
+        return
+
+    doubts = []
+    for name in (first, second):
+        # A cluster need not have a pool for load balancers.
+        for purpose in sorted(routed - clusters[name].purposes - {"load-balancers"}):
+            doubts.append(f"the {NOUNS[purpose]} of {name} is unknown; {DECLARE}")
+    doubts += clusters[first].invalid + clusters[second].invalid
+
+    if doubts:
+        judge.inconclusive(pair, doubts[0])
+    else:
+        ranges = ", ".join(sorted(routed))
+        judge.passed(pair, f"{connection}; no routed range ({ranges}) overlaps another")
+
+
+def _connecting_networks(
     clusters: Mapping[str, Addressing], first: str, second: str, plan: Plan
 ) -> Iterator[tuple[str, Iterable[Purpose]]]:
     """Yields the name and the routed ranges of each network that connects two clusters."""
@@ -179,7 +192,7 @@ def _networks(
 )
 def check_cluster_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
     """The table `ranges` of the report lists the ranges that were found."""
-    judge_each(judge, read_all(judge, fleet_overview, partial(_read, federation_plan)))
+    judge_each(judge, read_all(judge, fleet_overview, partial(_read_addressing, federation_plan)))
 
 
 def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
@@ -197,8 +210,8 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
         if overlaps:
             judge.failed(
                 label,
-                seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]),
-                code=_code(overlaps),
+                seen=_join_overlaps([f"the {a} overlaps the {b}" for a, b in overlaps]),
+                code=_overlap_code(overlaps),
             )
         elif addressing.invalid:
             judge.inconclusive(label, addressing.invalid[0])
@@ -233,45 +246,66 @@ def check_assigned_addresses(fleet_overview: Overview, federation_plan: Plan, ju
 
 
 def judge_assigned(judge: Judge, services: Mapping[str, list[Object]], plan: Plan) -> None:
-    """Separate networks may use the same private address, so only connected clusters are compared."""
-    networks = [
-        {*network.clusters} for network in plan.networks if "load-balancers" in network.routes
-    ]
-    users: dict[str, list[tuple[str, str]]] = {}
-    for name, service in (
-        (cluster, obj) for cluster, objects in services.items() for obj in objects
-    ):
-        spec = service["spec"]
-        ingress = value_at(service, "status.loadBalancer.ingress")
-        if spec.get("type") != "LoadBalancer" or not ingress:
-            continue
-
-        description = f"{subject(service)} in {name}"
-        problems = dict[str, str]()
-        addresses = [entry["ip"] for entry in ingress if entry.get("ip")]
-        if addresses and spec.get("loadBalancerIP") not in {None, "", *addresses}:
-            problems["other-address"] = (
-                f"it requests {spec['loadBalancerIP']}, but has {', '.join(addresses)}"
-            )
-
-        sockets = (
-            f"{a} {port['protocol']}/{port['port']}"
-            for a in addresses
-            for port in spec.get("ports") or ()
-        )
-        for socket in dict.fromkeys(sockets):
-            for cluster, user in users.setdefault(socket, []):
-                if cluster == name or any({cluster, name} <= network for network in networks):
-                    problems["shared-address"] = f"{user} also has {socket}"
-            users[socket].append((name, description))
-
-        observation = (
-            "; ".join(problems.values()) or f"it has {', '.join(addresses) or 'a host name'}"
-        )
-        code = cause_code("load-balancer-address", problems)
-        judge.that(not problems, description, seen=observation, code=code, about=service)
+    """Checks the address of each load balancer. ``services`` has the Services of each cluster."""
+    sockets = _Sockets(plan)
+    for cluster, cluster_services in services.items():
+        for service in cluster_services:
+            _judge_load_balancer(judge, cluster, service, sockets)
 
     require(judge.findings, "load balancer with an address")
+
+
+class _Sockets:
+    """Tracks which Services use each combination of address, protocol and port."""
+
+    def __init__(self, plan: Plan) -> None:
+        routing = [network for network in plan.networks if "load-balancers" in network.routes]
+        self._networks = [set(network.clusters) for network in routing]
+        self._users: dict[str, list[tuple[str, str]]] = {}
+
+    def claim(self, socket: str, cluster: str, service: str) -> str:
+        """Records a user of the socket, and returns the latest one that it conflicts with, if any."""
+        users = self._users.setdefault(socket, [])
+        conflict = ""
+        for other_cluster, other_service in users:
+            # Separate networks may use the same private address.
+            pair = {cluster, other_cluster}
+            if cluster == other_cluster or any(pair <= network for network in self._networks):
+                conflict = other_service
+
+        users.append((cluster, service))
+        return conflict
+
+
+def _judge_load_balancer(judge: Judge, cluster: str, service: Object, sockets: _Sockets) -> None:
+    spec = service["spec"]
+    ingress = value_at(service, "status.loadBalancer.ingress")
+    if spec.get("type") != "LoadBalancer" or not ingress:
+        return
+
+    description = f"{subject(service)} in {cluster}"
+    addresses = [entry["ip"] for entry in ingress if entry.get("ip")]
+    problems = {}
+
+    requested = spec.get("loadBalancerIP")
+    if requested and addresses and requested not in addresses:
+        problems["other-address"] = f"it requests {requested}, but has {', '.join(addresses)}"
+
+    used = []
+    for address in addresses:
+        for port in spec.get("ports") or ():
+            used.append(f"{address} {port['protocol']}/{port['port']}")
+    for socket in dict.fromkeys(used):
+        other = sockets.claim(socket, cluster, description)
+        if other:
+            problems["shared-address"] = f"{other} also has {socket}"
+
+    if problems:
+        observation = "; ".join(problems.values())
+    else:
+        observation = f"it has {', '.join(addresses) or 'a host name'}"
+    code = cause_code("load-balancer-address", problems)
+    judge.that(not problems, description, seen=observation, code=code, about=service)
 
 
 def judge_mistakes(
@@ -279,21 +313,27 @@ def judge_mistakes(
 ) -> None:
     """Reports the mistakes that lint rules found in an object of a cluster. Notes do not count."""
     errors = [mistake for mistake in mistakes if severity_of(mistake) != "note"]
+    observations = [error.seen for error in errors]
+    remedies = dict.fromkeys(error.remedy for error in errors)
+    codes = {error.code for error in errors}
+
+    description = f"{subject(obj)} in {cluster}" if cluster else subject(obj)
     judge.that(
         not errors,
-        f"{subject(obj)} in {cluster}" if cluster else subject(obj),
-        seen="; ".join(mistake.seen for mistake in errors) or "no rule found a mistake",
-        remedy="; ".join(dict.fromkeys(mistake.remedy for mistake in errors)),
-        code=",".join(sorted({mistake.code for mistake in errors})),
+        description,
+        seen="; ".join(observations) or "no rule found a mistake",
+        remedy="; ".join(remedies),
+        code=",".join(sorted(codes)),
         about=obj,
     )
 
 
-def _listed(texts: list[str]) -> str:
-    return "; ".join(texts[:LISTED]) + (
-        f"; and {len(texts) - LISTED} more" if texts[LISTED:] else ""
-    )
+def _join_overlaps(texts: list[str]) -> str:
+    shown = texts[:LISTED]
+    if len(texts) > LISTED:
+        shown.append(f"and {len(texts) - LISTED} more")
+    return "; ".join(shown)
 
 
-def _code(overlaps: Iterable[tuple[AddressRange, AddressRange]]) -> str:
+def _overlap_code(overlaps: Iterable[tuple[AddressRange, AddressRange]]) -> str:
     return cause_code("ranges-overlap", (entry.purpose for pair in overlaps for entry in pair))

@@ -1,4 +1,4 @@
-"""The trials that all federation engines with a hub share: placement, weights, drift, discovery, and the loss of a
+"""The checks that all federation engines with a hub share: placement, weights, drift, discovery, and the loss of a
 member or of the hub."""
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ REBALANCE_INTERVAL = 10.0
 
 trial = partial(check, controls=CHANGE_CONTROLS, clusters=3)
 
-_placement_trial = partial(
+_placement_check = partial(
     trial, impact="exercise", causes=[Cause("federation-does-not-follow-placement")]
 )
 
@@ -69,18 +69,18 @@ def _first_problem(sample: Sample, lacks: Callable[[str], str]) -> dict[str, str
         clock.pause(min(0.5, deadline.left))
 
 
-def _divide(sample: Sample, heavy: str) -> float:
+def _submit_weighted(sample: Sample, heavy: str) -> float:
     """Submits a workload in which one cluster has twice the weight of each other."""
     weights = {name: 2 if name == heavy else 1 for name in sample.members}
     total = REPLICAS_PER_WEIGHT * sum(weights.values())
     return sample.submit(Placement(list(weights), weights=weights), total, runs=True)
 
 
-def _share(sample: Sample, cluster: str) -> str:
+def _share_problem(sample: Sample, cluster: str) -> str:
     return sample.miscount(REPLICAS_PER_WEIGHT * (sample.placement.weights or {})[cluster], cluster)
 
 
-@_placement_trial(
+@_placement_check(
     "FLT-FED-001",
     "Objects reach exactly the chosen clusters, with their overrides, in time",
     severity="high",
@@ -88,10 +88,11 @@ def _share(sample: Sample, cluster: str) -> str:
     remedy="Check that the hub lists the cluster as ready and without taints, and that no other policy overrides it.",
 )
 def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
-    """The cluster that is left out first is chosen next, which proves that objects can reach it.
+    """The check passes if the objects reach the chosen members with their overrides, and no other,
+    within `propagation.within`.
 
-    The check passes if the objects reach the chosen members with their overrides, and no other,
-    within `propagation.within`. The placement then changes, and they leave the first member.
+    The placement then changes: the objects must leave the first member, and reach the one that was
+    left out. That proves that objects can reach it.
     """
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
@@ -110,7 +111,7 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
                     )
 
 
-@_placement_trial(
+@_placement_check(
     "FLT-FED-002",
     "Replicas follow the weights of the clusters",
     severity="high",
@@ -131,8 +132,8 @@ def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
                 judge,
                 sample,
                 step,
-                partial(_share, sample),
-                _divide(sample, heavy),
+                partial(_share_problem, sample),
+                _submit_weighted(sample, heavy),
                 "not-as-weighted",
             ):
                 return
@@ -157,7 +158,7 @@ def lose_member(engine: FederationEngine) -> MemberLoss:
         names = list(sample.members)
         lost = next((name for name in names if name in plan.outages), names[0])
         experiment = outage(sample.members[lost], plan)
-        sample.prepare(partial(_share, sample), _divide(sample, lost))
+        sample.prepare(partial(_share_problem, sample), _submit_weighted(sample, lost))
         total = sample.objects[1]["spec"]["replicas"]
         survivors = [name for name in names if name != lost]
         with experiment.running():
@@ -184,7 +185,7 @@ def _rebalance(sample: Sample) -> Arrival:
 
     def lacks() -> str:
         nonlocal next_request
-        problem = next(filter(None, (_share(sample, name) for name in sample.members)), "")
+        problem = next(filter(None, (_share_problem(sample, name) for name in sample.members)), "")
         if problem and next_request.passed:
             sample.engine.rebalance(sample.objects[1])
             next_request = clock.Deadline(REBALANCE_INTERVAL)
@@ -239,7 +240,7 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
         judge_time(judge, subject, arrival, member_loss.within, f"wrong-{step}")
 
 
-@_placement_trial(
+@_placement_check(
     "FLT-FED-005",
     "The engine undoes a change that is made directly in a member",
     severity="medium",
@@ -290,10 +291,9 @@ def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     causes=[Cause("federation-does-not-survive-loss")],
 )
 def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
-    """Afterwards a change must arrive again, and the engine must not have recreated the workload.
-
-    The check passes if, while the hub is down, each member keeps its objects and replaces a deleted
-    pod. Afterwards a change arrives again.
+    """The check passes if, while the hub is down, each member keeps its objects and replaces a
+    deleted pod. Afterwards a change must arrive again, and the engine must not have recreated the
+    workload.
     """
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
@@ -347,7 +347,7 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
                 judge.failed(ClusterSubject(name), seen=observation, code="recreated")
 
 
-@_placement_trial(
+@_placement_check(
     "FLT-FED-007",
     "An exported Service has its current endpoints in the other clusters",
     severity="high",
@@ -355,11 +355,11 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     remedy="Check the engine's controllers for ServiceExport, ServiceImport and EndpointSlice.",
 )
 def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
-    """Sends no traffic, so it does not prove that the clusters' pod networks are connected.
+    """The check passes if a Service that one member exports has the addresses of its ready pods in
+    the other members, also after a scale-down.
 
-    The check passes if a Service that one member exports has the addresses of its ready pods in the
-    other members, also after a scale-down. It reads EndpointSlices and sends no traffic. Of the
-    bundled engines, only Karmada supports it.
+    It reads EndpointSlices and sends no traffic, so it does not prove that the clusters' pod
+    networks are connected. Of the bundled engines, only Karmada supports it.
     """
     with temporary_sample(federation_engine, "discovery") as sample:
         exporter, *importers = sample.members
@@ -369,7 +369,7 @@ def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
                 return sample.miscount(replicas, exporter)
 
             expected = {pod["status"].get("podIP") for pod in sample.ready_pods(exporter)}
-            actual = _endpoints(sample, cluster)
+            actual = _ready_addresses(sample, cluster)
             if len(expected) == replicas and actual == expected:
                 return ""
 
@@ -386,17 +386,21 @@ def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
                 return
 
 
-def _endpoints(sample: Sample, name: str) -> set[str]:
-    """Returns the ready addresses of the Services in the trial's namespace. Engines name an import differently."""
+def _ready_addresses(sample: Sample, name: str) -> set[str]:
+    """Returns the ready addresses of all Services in the sample's namespace, in one member.
+
+    Engines name an imported Service differently, so it cannot be looked up by name.
+    """
     cluster = sample.members[name]
     services = set(map(name_of, cluster.resource("v1", "Service").list(sample.namespace)))
-    return {
-        address
-        for endpoint_slice in cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(
-            sample.namespace
-        )
-        if labels_of(endpoint_slice).get("kubernetes.io/service-name") in services
-        for endpoint in endpoint_slice.get("endpoints") or []
-        if (endpoint.get("conditions") or {}).get("ready", True)
-        for address in endpoint["addresses"]
-    }
+    slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(sample.namespace)
+
+    addresses: set[str] = set()
+    for endpoint_slice in slices:
+        if labels_of(endpoint_slice).get("kubernetes.io/service-name") not in services:
+            continue
+        for endpoint in endpoint_slice.get("endpoints") or []:
+            # The API says to treat an unset condition as ready.
+            if (endpoint.get("conditions") or {}).get("ready", True):
+                addresses.update(endpoint["addresses"])
+    return addresses

@@ -70,33 +70,43 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
     If a service's host is an IP address, that address is returned.
     """
     resolved_names: list[ResolvedName] = []
-    queries: list[tuple[ServicePlan, str, str, str]] = []
+    queries = []
+    targets = []
     for service in plan.services:
         host = str(service.target.describe()["host"])
         if _is_address(host):
             resolved_names.append(ResolvedName(service, host, "", (host,)))
         elif plan.resolvers:
-            queries += [(service, host, name, server) for name, server in plan.resolvers.items()]
+            for resolver, server in plan.resolvers.items():
+                queries.append((service, host, resolver))
+                targets.append(Target(f"dns://{server}/{host}?type=A").describe())
+                targets.append(Target(f"dns://{server}/{host}?type=AAAA").describe())
         else:
-            resolved_names.append(_local(service, host))
+            resolved_names.append(_resolve_locally(service, host))
 
-    pairs = [(query, kind) for query in queries for kind in ("A", "AAAA")]
-    answers = ask(
-        [
-            Target(f"dns://{server}/{host}?type={kind}").describe()
-            for (_, host, _, server), kind in pairs
-        ]
-    )
-    for (service, host, name, _), v4, v6 in zip(queries, answers[::2], answers[1::2], strict=True):
-        results = [replies.worst for replies in (v4, v6)]
-        addresses = tuple(a for result in results if result.raw for a in result.raw["addresses"])
-        unclear = next(filter(None, map(_unclear, results)), "")
-        problem = unclear or ("" if addresses else results[0].detail)
-        resolved_names.append(ResolvedName(service, host, name, addresses, problem, bool(unclear)))
+    answers = ask(targets)
+    for (service, host, resolver), v4, v6 in zip(queries, answers[::2], answers[1::2], strict=True):
+        resolved_names.append(_combine_answers(service, host, resolver, v4.worst, v6.worst))
     return resolved_names
 
 
-def _unclear(result: Result) -> str:
+def _combine_answers(
+    service: ServicePlan, host: str, resolver: str, v4: Result, v6: Result
+) -> ResolvedName:
+    found: list[str] = []
+    for result in (v4, v6):
+        if result.raw:
+            found += result.raw["addresses"]
+
+    doubt = _why_incomplete(v4) or _why_incomplete(v6)
+    if doubt:
+        return ResolvedName(service, host, resolver, tuple(found), problem=doubt, silent=True)
+    if not found:
+        return ResolvedName(service, host, resolver, problem=v4.detail)
+    return ResolvedName(service, host, resolver, tuple(found))
+
+
+def _why_incomplete(result: Result) -> str:
     """Returns why a response may omit addresses; empty if it is complete."""
     if result.outcome is Outcome.OK:
         if result.raw and result.raw["cut"]:
@@ -108,7 +118,7 @@ def _unclear(result: Result) -> str:
     return result.detail or str(result.outcome)
 
 
-def _local(service: ServicePlan, host: str) -> ResolvedName:
+def _resolve_locally(service: ServicePlan, host: str) -> ResolvedName:
     try:
         return ResolvedName(service, host, HERE, _resolve(host))
     except socket.gaierror as error:

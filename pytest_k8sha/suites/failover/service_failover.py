@@ -1,4 +1,4 @@
-"""Judges a failover trial against each objective."""
+"""Judges a failover experiment against each objective."""
 
 from __future__ import annotations
 
@@ -143,10 +143,8 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     )
     if serving:
         source = ", according to the mechanism's status" if trial.by_status else ""
-        judge.passed(
-            f"who {'answered' if trial.no_ledger else 'wrote'} afterwards",
-            ", ".join(serving) + source,
-        )
+        verb = "answered" if trial.no_ledger else "wrote"
+        judge.passed(f"who {verb} afterwards", ", ".join(serving) + source)
     if trial.no_ledger:
         skip_data_loss(judge, trial)
 
@@ -304,10 +302,7 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     ],
 )
 def check_fencing(request: Any, judge: Judge) -> None:
-    """``request`` is pytest's fixture: each fault is requested separately, because a plan need not
-    define all.
-
-    The check resumes a frozen service, and keeps a cluster running while it is isolated or its
+    """The check resumes a frozen service, and keeps a cluster running while it is isolated or its
     responses are dropped. It fails when two members acknowledge writes at the same time.
 
     - A direct client must get a response from the demoted cluster: the primary after the failover,
@@ -322,6 +317,7 @@ def check_fencing(request: Any, judge: Judge) -> None:
     """
     judge = about(judge, None)
     # The old writer resumes after the first fault, and keeps running during the other two.
+    # Each fault's fixture is requested separately, because a plan need not define all of them.
     for part in (cluster_faults.WORKLOAD, cluster_faults.PATH, cluster_faults.ANSWERS):
         try:
             one_writer(judge, request.getfixturevalue(f"{part.name}_lost"), name=part.name)
@@ -338,18 +334,9 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     of users and of the clients that bypass the mechanism."""
     judge = about(judge, None)
     require_ledger(trial.no_ledger)
-    acks = sorted(
-        (ack for group in trial.acks.values() for ack in group), key=lambda ack: ack.settled
-    )
-    failback_at = trial.home
-    during_fault = [ack for ack in acks if ack.settled < failback_at]
-    when = (
-        "after the failback was requested, "
-        if trial.returned
-        else f"after {trial.first} was back, "
-    )
-    # The last write before the failback shows which member has lost the write role since.
-    parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
+
+    acks = [ack for client_acks in trial.acks.values() for ack in client_acks]
+    acks.sort(key=lambda ack: ack.settled)
     if len({ack.member for ack in acks}) < 2:
         judge.inconclusive(
             trial.title,
@@ -365,15 +352,32 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
                 trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}"
             )
 
-    broken = "; ".join(
-        f"{when}{problem}"
-        for when, part in parts.items()
-        if (problem := _overlapping_writers(part))
-    )
-    observation = (
-        broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
-    )
-    judge.that(not broken, trial.title, seen=observation, name=name, code="split-brain")
+    overlaps = _find_overlaps(trial, acks)
+    if overlaps:
+        observation = "; ".join(overlaps)
+    else:
+        observation = f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
+    judge.that(not overlaps, trial.title, seen=observation, name=name, code="split-brain")
+
+
+def _find_overlaps(trial: Trial, acks: list[AcknowledgedWrite]) -> list[str]:
+    """Describes a second writer during the fault, and one after the failback."""
+    # The two periods are judged apart, because the primary rightly writes again after the failback.
+    failback_at = trial.home
+    during_fault = [ack for ack in acks if ack.settled < failback_at]
+    # The last write before the failback shows which member has lost the write role since.
+    after_failback = acks[max(0, len(during_fault) - 1) :]
+
+    overlaps = []
+    overlap = _describe_overlap(during_fault)
+    if overlap:
+        overlaps.append(overlap)
+
+    overlap = _describe_overlap(after_failback)
+    if overlap:
+        event = "the failback was requested" if trial.returned else f"{trial.first} was back"
+        overlaps.append(f"after {event}, {overlap}")
+    return overlaps
 
 
 @_check(
@@ -446,7 +450,7 @@ def require_losses(trial: Trial) -> dict[str, Loss]:
     return trial.losses
 
 
-def _overlapping_writers(acks: list[AcknowledgedWrite]) -> str:
+def _describe_overlap(acks: list[AcknowledgedWrite]) -> str:
     """Describes the first member that wrote again after another one had taken over; empty if there is none."""
     terms = writer_terms(acks)
     for number, term in enumerate(terms):

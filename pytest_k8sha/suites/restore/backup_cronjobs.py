@@ -105,9 +105,8 @@ def succeeding(
             )
             continue
 
-        if "nodes:real" not in cluster.capabilities.known and not (cronjob.get("spec") or {}).get(
-            "suspend"
-        ):
+        is_suspended = (cronjob.get("spec") or {}).get("suspend")
+        if "nodes:real" not in cluster.capabilities.known and not is_suspended:
             judge.skipped(
                 cronjob_of(plan),
                 "it is active; checking that its jobs succeed needs nodes that run pods",
@@ -116,12 +115,12 @@ def succeeding(
 
         uid = cronjob["metadata"]["uid"]
         jobs = cluster.resource("batch/v1", "Job").list(plan.namespace)
-        owned_jobs = [
-            j
-            for j in jobs
-            if any(o.get("uid") == uid for o in j["metadata"].get("ownerReferences") or [])
-        ]
+        owned_jobs = [job for job in jobs if _is_owned_by(job, uid)]
         report(judge, plan, cronjob, owned_jobs, server_time(cluster), is_listed=bool(plans))
+
+
+def _is_owned_by(job: Object, uid: str) -> bool:
+    return any(owner.get("uid") == uid for owner in job["metadata"].get("ownerReferences") or [])
 
 
 def cronjob_of(plan: ApplicationPlan) -> ObjectRef:
@@ -141,69 +140,83 @@ def report(
     means that the restore plan names it."""
     subject = cronjob_of(plan)
     status = cronjob.get("status") or {}
+
     if (cronjob.get("spec") or {}).get("suspend"):
         # One that never ran on its schedule may be a template for `kubectl create job --from`.
         ran_as_backup = status.get("lastScheduleTime") and not RESTORES.search(plan.cronjob)
-        fix = _resume(cronjob) if is_listed or ran_as_backup else None
-        observation = "it is suspended, so no backups are created"
-        remedy = "set spec.suspend: false"
+        fix = _resume_fix(cronjob) if is_listed or ran_as_backup else None
         judge.failed(
             subject,
-            seen=observation,
-            remedy=remedy,
+            seen="it is suspended, so no backups are created",
+            remedy="set spec.suspend: false",
             field="spec.suspend",
             code="cronjob-suspended",
             fix=fix,
         )
         return
 
-    ends = [(job["status"].get("startTime", ""), job, end) for job in jobs if (end := ended(job))]
-    if ends:
-        _, job, end = max(ends, key=lambda run: str(run[0]))
-        if end["type"] == "Failed":
-            observation = f"its last job {job['metadata']['name']} failed: {why(end)}"
-            remedy = (
-                "read the log of the job's pod; a backup that fails once may have failed every day"
+    # The server writes all timestamps in one format, so they sort as strings.
+    finished = [job for job in jobs if ended(job)]
+    if finished:
+        last_job = max(finished, key=lambda job: str(job["status"].get("startTime", "")))
+        end = ended(last_job)
+        if end and end["type"] == "Failed":
+            judge.failed(
+                subject,
+                seen=f"its last job {last_job['metadata']['name']} failed: {why(end)}",
+                remedy="read the log of the job's pod; a backup that fails once may have failed every day",
+                code="last-job-failed",
             )
-            judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
             return
 
-    # The server writes all timestamps in one format, so they sort as strings.
-    succeeded = [
-        job["status"].get("completionTime") or ""
-        for _, job, end in ends
-        if end["type"] == "Complete"
-    ]
-    success = max(status.get("lastSuccessfulTime") or "", *succeeded, "")
+    success = _last_success(status, finished)
     due = status.get("lastScheduleTime") or ""
     if due > success and not status.get("active"):
-        observation = (
-            f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone"
+        judge.failed(
+            subject,
+            seen=f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone",
+            remedy="keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next",
+            code="last-job-failed",
         )
-        remedy = "keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next"
-        judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
         return
 
+    _judge_age(judge, plan, cronjob, success, now)
+
+
+def _last_success(status: Object, jobs: Sequence[Object]) -> str:
+    """Returns the timestamp of the last successful run; empty if there was none."""
+    timestamps: list[str] = [status.get("lastSuccessfulTime") or ""]
+    for job in jobs:
+        end = ended(job)
+        if end and end["type"] == "Complete":
+            timestamps.append(job["status"].get("completionTime") or "")
+    return max(timestamps)
+
+
+def _judge_age(
+    judge: Judge, plan: ApplicationPlan, cronjob: Object, success: str, now: float
+) -> None:
+    """Checks the time since the last success, or since the CronJob was created if there was none."""
+    subject = cronjob_of(plan)
     age = now - seconds_of(success or cronjob["metadata"]["creationTimestamp"])
     if success and age < -MIN_SCHEDULE_INTERVAL:
-        clock_problem = (
-            f"its last success is {hours(-age)} in the future: "
-            "a clock was wrong, which hides later failures"
+        judge.failed(
+            subject,
+            seen=f"its last success is {hours(-age)} in the future: a clock was wrong, which hides later failures",
+            remedy="synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time",
+            code="timestamp-in-future",
         )
-        remedy = (
-            "synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time"
-        )
-        judge.failed(subject, seen=clock_problem, remedy=remedy, code="timestamp-in-future")
         return
 
     age = max(0.0, age)
     if age > plan.max_age:
         last_event = "it last succeeded" if success else "it never succeeded, and was created"
-        rule = f"a backup is no older than {hours(plan.max_age)}"
-        remedy = "find out why no job was started: the schedule, a job that never ends, a quota"
-        code = "backup-too-old" if success else "never-succeeded"
         judge.failed(
-            subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code
+            subject,
+            seen=f"{last_event} {hours(age)} ago",
+            rule=f"a backup is no older than {hours(plan.max_age)}",
+            remedy="find out why no job was started: the schedule, a job that never ends, a quota",
+            code="backup-too-old" if success else "never-succeeded",
         )
     elif success:
         judge.passed(subject, f"it last succeeded {hours(age)} ago")
@@ -211,7 +224,7 @@ def report(
         judge.inconclusive(subject, f"it was created {hours(age)} ago, and has not been due yet")
 
 
-def _resume(cronjob: Object) -> Fix:
+def _resume_fix(cronjob: Object) -> Fix:
     change = changes.patch(
         {"apiVersion": "batch/v1", "kind": "CronJob", **cronjob}, {"spec": {"suspend": False}}
     )

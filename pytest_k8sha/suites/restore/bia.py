@@ -57,12 +57,12 @@ def loaded(path: Path | None) -> Bia:
     reads=["cronjobs.batch", "jobs.batch", "replicasets.apps"],
 )
 def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) -> None:
-    """Also compares the file with the declared calls of the cluster, and the observed ones in the
-    plan's records.
+    """The RTO and RPO of each dependency in the impact analysis must be at least as strict as those
+    of the service.
 
-    The dependencies are also compared with the dependency map. The check fails if the impact
-    analysis omits a call, or if the target has a longer RTO than the caller. It also uses the
-    observed calls in the `records` of the restore plan.
+    The dependencies are also compared with the dependency map: the declared calls of the cluster,
+    and the observed calls in the `records` of the restore plan. The check fails if the impact
+    analysis omits a call, or if the target has a longer RTO than the caller.
     """
     check_dependencies(restore_plan, judge)
     recorded = (line for path in restore_plan.records for line in Reader(path).lines)
@@ -136,7 +136,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
     for service in bia.services:
         strategy = bia.strategy(service)
         if strategy is None and bia.scenarios:
-            _recovers_in_time(judge, service, bia.scenarios)
+            _judge_scenarios(judge, service, bia.scenarios)
             continue
 
         if strategy is None:
@@ -161,7 +161,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
         )
 
 
-def _recovers_in_time(
+def _judge_scenarios(
     judge: Judge, service: impact.Service, scenarios: Sequence[impact.Scenario]
 ) -> None:
     for scenario in scenarios:
@@ -239,9 +239,8 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
         return
 
     count = len(recoveries)
-    lo, hi = (
-        sum(getattr(recovery.took, end) for recovery in recoveries) / count for end in ("lo", "hi")
-    )
+    lo = sum(recovery.took.lo for recovery in recoveries) / count
+    hi = sum(recovery.took.hi for recovery in recoveries) / count
     judge.measure("MTTR", hi, "s", lo, hi)
     judge.measure("recoveries measured", count, "recoveries")
 
@@ -290,43 +289,42 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
     ):
         judge.measure(name, value.lo, unit, value.lo, value.hi)
 
+    # Seven decimals, so that the nines are visible.
+    availability = computed.availability
+    measured_range = f"between {availability.lo:.7f} and {availability.hi:.7f}"
+    measured = f"{computed.failures} failures in {observed:.0f} s give {measured_range}"
     for service in with_objective:
-        # Seven decimals, so that the nines are visible.
-        measured_range = (
-            f"between {computed.availability.lo:.7f} and {computed.availability.hi:.7f}"
-        )
-        comparison = (
-            f"{computed.failures} failures in {observed:.0f} s give {measured_range}, {service.availability:g} is "
-            "promised"
-        )
-        subject = Subject(f"{service.name}: availability", ObjectRef.for_name(service.name))
-        # Compare unavailability, since `verdict` takes an upper limit.
-        match verdict(
-            Interval(1 - computed.availability.hi, 1 - computed.availability.lo),
-            1 - service.availability,
-        ):
-            case Verdict.PASSED:
-                judge.passed(subject, comparison)
-            case Verdict.FAILED:
-                remedy = "recover faster, fail less often, or relax the objective"
-                judge.failed(
-                    subject,
-                    seen=comparison,
-                    remedy=remedy,
-                    name=service.name,
-                    code="availability-too-low",
-                )
-            case _:
-                judge.inconclusive(subject, f"{comparison}: the measurement is too coarse to tell")
+        _judge_availability(judge, service, availability, measured)
 
-    judge.table(
-        "recovery time actual, in seconds",
-        [
-            {"check": recovery.check, "cluster": recovery.cluster}
-            | {
-                part: str(getattr(recovery.rta, part)) if recovery.rta else "not recorded"
-                for part in reliability.PARTS
-            }
-            for recovery in recoveries
-        ],
-    )
+    rows = [_phases_row(recovery) for recovery in recoveries]
+    judge.table("recovery time actual, in seconds", rows)
+
+
+def _judge_availability(
+    judge: Judge, service: impact.Service, availability: Interval, measured: str
+) -> None:
+    subject = Subject(f"{service.name}: availability", ObjectRef.for_name(service.name))
+    comparison = f"{measured}, {service.availability:g} is promised"
+
+    # Compare unavailability, since `verdict` takes an upper limit.
+    unavailability = Interval(1 - availability.hi, 1 - availability.lo)
+    match verdict(unavailability, 1 - service.availability):
+        case Verdict.PASSED:
+            judge.passed(subject, comparison)
+        case Verdict.FAILED:
+            judge.failed(
+                subject,
+                seen=comparison,
+                remedy="recover faster, fail less often, or relax the objective",
+                name=service.name,
+                code="availability-too-low",
+            )
+        case _:
+            judge.inconclusive(subject, f"{comparison}: the measurement is too coarse to tell")
+
+
+def _phases_row(recovery: reliability.Recovery) -> dict[str, str]:
+    row = {"check": recovery.check, "cluster": recovery.cluster}
+    for part in reliability.PARTS:
+        row[part] = str(getattr(recovery.rta, part)) if recovery.rta else "not recorded"
+    return row

@@ -148,22 +148,22 @@ def restore(
             problem, remedy="set `claim` or `bucket` in `applications` of the restore plan"
         )
 
-    trials = [
-        _Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto)
+    restorations = [
+        _DumpRestore(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto)
         for plan in plans
     ]
-    parallel_map(lambda trial: trial.run(declared), trials, workers=MAX_PARALLEL)
-    for trial in trials:
-        judge.findings += trial.judge.findings
-        judge.measures += trial.judge.measures
+    parallel_map(lambda restoration: restoration.run(declared), restorations, workers=MAX_PARALLEL)
+    for restoration in restorations:
+        judge.findings += restoration.judge.findings
+        judge.measures += restoration.judge.measures
 
-    rows = [trial.row() for trial in trials if trial.dump]
+    rows = [restoration.row() for restoration in restorations if restoration.dump]
     if rows:
         judge.table(TABLE, rows)
 
 
 @dataclass
-class _Trial:
+class _DumpRestore:
     """The restore of one application's dump. Times are on the API server's clock."""
 
     judge: Judge
@@ -181,15 +181,13 @@ class _Trial:
 
     def run(self, declared: Sequence[NamedDatabase]) -> None:
         try:
-            self._run(declared)
+            self._restore_and_compare(declared)
         except NotEvaluated as error:
             self.judge.skipped(_subject(self.plan), str(error))
         except BadDump as error:
-            description = (
-                f"{self.dump} ({self.dump.size} bytes) {error.problem}"
-                if self.dump
-                else error.problem
-            )
+            description = error.problem
+            if self.dump:
+                description = f"{self.dump} ({self.dump.size} bytes) {error.problem}"
             self.judge.failed(
                 _subject(self.plan), seen=description, name=str(self.plan), code=error.code
             )
@@ -203,31 +201,34 @@ class _Trial:
 
     def row(self) -> dict[str, object]:
         assert self.dump  # noqa: S101 - the caller has checked it
+        age = max(0.0, self.now - (self.began or self.written))
+        restore_time = f"{sum(self.steps.values()):.1f} s" if "load" in self.steps else ""
+        steps = [f"{step} {seconds:.1f} s" for step, seconds in self.steps.items()]
         return {
             "application": str(self.plan),
             "dump": str(self.dump),
             "bytes": self.dump.size,
-            "age": hours(max(0.0, self.now - (self.began or self.written))),
-            "restore time": f"{sum(self.steps.values()):.1f} s" if "load" in self.steps else "",
-            "steps": ", ".join(f"{step} {seconds:.1f} s" for step, seconds in self.steps.items()),
+            "age": hours(age),
+            "restore time": restore_time,
+            "steps": ", ".join(steps),
             "verdict": str(self.judge.conclude()[0]),
         }
 
-    def _run(self, declared: Sequence[NamedDatabase]) -> None:
+    def _restore_and_compare(self, declared: Sequence[NamedDatabase]) -> None:
         cluster = self.cluster
         plan = self.plan
         if not (plan.claim or plan.bucket):
             raise NotEvaluated("the restore plan names neither its `claim` nor its `bucket`")
 
         cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-        database = self._database(cronjob, declared)
+        database = self._source_database(cronjob, declared)
         primary = operators.await_primary(database)
         member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
         self._started = clock.now()
         claim = "" if plan.bucket else plan.claim
         timeout = max(plan.takes, self.rto + 1)
         with scratch_pod.running(cluster, database, member, plan, claim, timeout) as pod:
-            self._finish("pod")
+            self._end_step("pod")
             try:
                 harmless = self._restore(pod, cronjob)
             except TransportError:
@@ -259,7 +260,9 @@ class _Trial:
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
-    def _database(self, cronjob: Object, declared: Sequence[NamedDatabase]) -> StoredDumpRestore:
+    def _source_database(
+        self, cronjob: Object, declared: Sequence[NamedDatabase]
+    ) -> StoredDumpRestore:
         databases = dump_source.candidates(self.cluster, self.plan, declared)
         if not databases and not self.plan.system:
             raise NotEvaluated(f"its namespace has no {operators.engines()} to compare it with")
@@ -272,59 +275,63 @@ class _Trial:
     def _restore(self, pod: ScratchPod, cronjob: Object) -> int:
         """Returns the number of harmless errors."""
         self._fetch(pod, cronjob)
-        self._finish("copy")
+        self._end_step("copy")
         timestamp = pod.inspect().get("taken", "")  # the job may have copied an old file
         if timestamp.isdecimal() and float(timestamp) < (self.began or self.written):
             self.began = float(timestamp)
 
-        self._finish("unpack")
+        self._end_step("unpack")
         pod.start()
-        self._finish("start")
+        self._end_step("start")
         errors, harmless = pod.load()
         if errors:
             raise BadDump(f"does not restore without errors: {errors}", "restore-errors")
 
-        self._finish("load")
+        self._end_step("load")
         return harmless
 
     def _fetch(self, pod: ScratchPod, cronjob: Object) -> None:
         """Finds the newest dump, and copies it into the pod."""
         plan = self.plan
-        bucket = next(iter(dump_stores.DUMP_BUCKETS))(plan) if plan.bucket else None
+        bucket = None
+        if plan.bucket:
+            open_bucket = next(iter(dump_stores.DUMP_BUCKETS))
+            bucket = open_bucket(plan)
+
         files, store_time = (bucket or pod).files()
         self.now = server_time(self.cluster)
-        offset = self.now - store_time if abs(self.now - store_time) > job_runs.CLOCK_SKEW else 0.0
+        # Files have the times of the store's clock, and jobs those of the API server's.
+        skew = self.now - store_time
+        offset = skew if abs(skew) > job_runs.CLOCK_SKEW else 0.0
+
         runs = job_runs.runs(cronjob, self.cluster.resource("batch/v1", "Job").list(plan.namespace))
         dumps = dump_stores.dumps(files, plan, pod.scripts.directory)
-        # A sidecar can keep a job active long after its dump has ended.
-        idle = store_time - plan.takes
-        finished = [
-            d
-            for d in dumps
-            if d.written < idle or not job_runs.is_unfinished(d.written + offset, runs)
-        ]
+        finished = []
+        for candidate in dumps:
+            # A sidecar can keep a job active long after its dump has ended.
+            is_idle = candidate.written < store_time - plan.takes
+            if is_idle or not job_runs.is_unfinished(candidate.written + offset, runs):
+                finished.append(candidate)
+
         dump = dump_stores.newest(finished)
         if dump is None:
             store = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
             problem = f"{store} has no dump that matches {plan.prefix}{plan.file}"
-            if dumps or not any(run.end or self.now - run.start > plan.max_age for run in runs):
+            is_due = any(run.end or self.now - run.start > plan.max_age for run in runs)
+            if dumps or not is_due:
                 raise Inconclusive(f"{problem} from a finished run of CronJob {plan}")
             raise BadDump(problem, "dump-missing")
 
         self.dump = dump
         self.written = dump.written + offset
         self.began = job_runs.start_of(self.written, runs)
-        since = self.began - offset if self.began else dump.written - dump_stores.SAME_RUN_SECONDS
+
         # A job may write a dump for each database, and only one of them is restored.
+        since = self.began - offset if self.began else dump.written - dump_stores.SAME_RUN_SECONDS
         siblings = [other for other in finished if other is not dump and other.written >= since]
         if siblings:
-            names = [
-                f"{other} ({other.size} bytes)"
-                for other in sorted(siblings, key=lambda other: other.size)
-            ]
-            remedy = "to test them, list the job once for each `file` in the restore plan"
-            description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
-            self.judge.skipped(_subject(plan, ": other dumps of that time"), description)
+            self._skip_siblings(siblings)
+
         if not dump.size:
             raise BadDump("is empty", "dump-empty")
         if bucket:
@@ -332,7 +339,14 @@ class _Trial:
         else:
             pod.copy(dump)
 
-    def _finish(self, step: str) -> None:
+    def _skip_siblings(self, siblings: Sequence[Dump]) -> None:
+        by_size = sorted(siblings, key=lambda dump: dump.size)
+        names = [f"{dump} ({dump.size} bytes)" for dump in by_size]
+        remedy = "to test them, list the job once for each `file` in the restore plan"
+        description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
+        self.judge.skipped(_subject(self.plan, ": other dumps of that time"), description)
+
+    def _end_step(self, step: str) -> None:
         self.steps[step] = clock.now() - self._started - sum(self.steps.values())
 
     def _check_age(self) -> None:
@@ -367,17 +381,16 @@ def report_tables(
             judge.failed(table_subject, seen=result.description, name=name, code=result.code)
         elif result.verdict is Verdict.INCONCLUSIVE:
             judge.inconclusive(table_subject, result.description, name=name)
+        elif result.verdict is Verdict.PASSED:
+            judge.passed(table_subject, result.description)
         else:
-            (judge.passed if result.verdict is Verdict.PASSED else judge.skipped)(
-                table_subject, result.description
-            )
+            judge.skipped(table_subject, result.description)
 
     if not any(
         result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()
     ):
-        rows, restored_rows = (
-            sum(table.rows for table in side.values()) for side in (source, restored)
-        )
+        rows = sum(table.rows for table in source.values())
+        restored_rows = sum(table.rows for table in restored.values())
         problem = f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source"
         remedy = "check `system` and `database` in the restore plan, or run the backup job and repeat the check"
         judge.inconclusive(subject, f"{problem}; remedy: {remedy}")

@@ -1,4 +1,4 @@
-"""Runs a bundled check on a twin, and keeps only the findings that hold for the source."""
+"""Runs a bundled check on a copy of a cluster, and keeps only the findings that hold for the source."""
 
 from __future__ import annotations
 
@@ -30,12 +30,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 _RBAC = [
-    f"{scope}role{kind}s.rbac.authorization.k8s.io"
-    for scope in ("", "cluster")
-    for kind in ("", "binding")
+    "roles.rbac.authorization.k8s.io",
+    "rolebindings.rbac.authorization.k8s.io",
+    "clusterroles.rbac.authorization.k8s.io",
+    "clusterrolebindings.rbac.authorization.k8s.io",
 ]
 _POLICIES = [
-    f"validatingadmissionpolic{end}.admissionregistration.k8s.io" for end in ("ies", "ybindings")
+    "validatingadmissionpolicies.admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
 ]
 _FLOW_CONTROL = [
     f"{name}.flowcontrol.apiserver.k8s.io"
@@ -72,32 +74,39 @@ class Evaluation:
         self._log = RequestLog(cluster.client.who, self._about.unread, judge.findings)
 
     def start(self) -> None:
-        """Raises `Inconclusive` if the copy lacks objects that its API server needs for this check."""
-        unread = self._about.unread
-        lists = self._cluster.snapshot
-        needed = {
-            name
-            for checks, names in _SERVER_READS.items()
-            if self._check.startswith(checks)
-            for name in names
-        }
-        missing = [
-            name for name in needed if name in unread or f"*.{name.partition('.')[2]}" in unread
-        ]
-        if missing:
-            problem = (
-                f"the copy lacks the source's {listed(name.partition('.')[0] for name in missing)}"
-            )
-            raise Inconclusive(problem, remedy=remedy_for(unread.get(min(missing), "")))
+        """Starts to log the check's requests.
 
-        if any(
-            lists.cached(k.api_version, k.kind) is not None
-            for k in self._cluster.kinds
-            if k.qualified in unread
-        ):
-            lists.forget()
+        Raises `Inconclusive` if the copy lacks objects that its API server needs for this check.
+        """
+        unread = self._about.unread
+        missing = self._missing_resources()
+        if missing:
+            plurals = listed(name.partition(".")[0] for name in missing)
+            remedy = remedy_for(unread.get(min(missing), ""))
+            raise Inconclusive(f"the copy lacks the source's {plurals}", remedy=remedy)
+
+        # A cached list needs no request, so the log would not see that the check reads the kind.
+        snapshot = self._cluster.snapshot
+        unread_kinds = [kind for kind in self._cluster.kinds if kind.qualified in unread]
+        if any(snapshot.cached(kind.api_version, kind.kind) is not None for kind in unread_kinds):
+            snapshot.forget()
 
         self._cluster.guard.observer = self._log
+
+    def _missing_resources(self) -> list[str]:
+        """Returns the resources of `_SERVER_READS` for this check that were not copied."""
+        needed: set[str] = set()
+        for prefixes, names in _SERVER_READS.items():
+            if self._check.startswith(prefixes):
+                needed.update(names)
+
+        unread = self._about.unread
+        missing = []
+        for name in needed:
+            whole_group = f"*.{name.partition('.')[2]}"
+            if name in unread or whole_group in unread:
+                missing.append(name)
+        return missing
 
     def stop(self) -> None:
         self._cluster.guard.observer = None

@@ -210,7 +210,7 @@ def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> N
     control: Any = SimpleNamespace(tenant=Tenant(None, "globex", ("globex",), {}))  # type: ignore[arg-type]
     target = probed_connections.Target("globex/db", PROBES["globex"][0], 5432, control)
     judge, result = Judge(), ProbeResult(Outcome.OPEN)
-    probed_connections._judge(
+    probed_connections._judge_connection(
         judge, rules_of(*isolated(), *CILIUM), PROBES["acme"][0], target, (result, result)
     )
     (finding,) = judge.findings

@@ -345,7 +345,7 @@ def test_a_service_that_lost_no_pod_is_not_judged(
         blocked={}, blockages={}, evicted={Hit("Pod", "web-1", "shop", "web-1"): 1.0}, left=[]
     )
     monkeypatch.setattr(draining, "NodesEngine", lambda *_, **__: engine)
-    monkeypatch.setattr(node_loss, "_claims", lambda *_: {})
+    monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
     for module in (draining, node_loss, zones):
         monkeypatch.setattr(module, "Traffic", Standing)
         monkeypatch.setattr(module, "StateRecorder", RecordedStates)
@@ -383,7 +383,7 @@ def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, ver
     """A load balancer that still uses the old endpoints hides the outage that follows."""
     recorder = RecordedStates(None)
     recorder.last.serving["shop", "web"] = frozenset(endpoints)
-    monkeypatch.setattr(node_loss, "_claims", lambda *_: {})
+    monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
     monkeypatch.setattr(node_loss, "Traffic", Standing)
     monkeypatch.setattr(node_loss, "StateRecorder", lambda _: recorder)
     monkeypatch.setattr(faults, "Experiment", Fault)
