@@ -67,16 +67,9 @@ def write_for(
     """Returns a write that the API server sends to the webhook: an update of an existing object, or else the creation
     of a copy. Returns None if the rules match no existing object. ``spaces`` maps names to namespaces."""
     # ConfigMaps are small and exist in every namespace. Webhooks are never called for webhook configurations.
-    ranked = sorted(
-        (
-            k
-            for k in kinds
-            if k.group != "admissionregistration.k8s.io"
-            and "list" in k.verbs
-            and "/" not in k.plural
-        ),
-        key=lambda k: (k.qualified != "configmaps", k.qualified),
-    )
+    listable = [kind for kind in kinds if "list" in kind.verbs and "/" not in kind.plural]
+    ranked = [kind for kind in listable if kind.group != "admissionregistration.k8s.io"]
+    ranked.sort(key=lambda kind: (kind.qualified != "configmaps", kind.qualified))
 
     def matching(kind: Kind, operation: str) -> Iterator[Object]:
         if hook.catches(kind.group, kind.plural, operation):
@@ -88,7 +81,9 @@ def write_for(
                     yield obj
 
     for kind in ranked:
-        for obj in matching(kind, "UPDATE") if "patch" in kind.verbs else ():
+        if "patch" not in kind.verbs:
+            continue
+        for obj in matching(kind, "UPDATE"):
             meta = obj["metadata"]
             if not meta.get("ownerReferences"):  # an owned object may be replaced at any time
                 path = kind.path(meta.get("namespace", ""), meta["name"])
@@ -98,14 +93,16 @@ def write_for(
 
     for kind in ranked:
         # Secret data must not leave the cluster.
-        for obj in (
-            matching(kind, "CREATE") if "create" in kind.verbs and kind.plural != "secrets" else ()
-        ):
-            return Write("POST", kind.path(obj["metadata"].get("namespace", "")), _copy(kind, obj))
+        if "create" not in kind.verbs or kind.plural == "secrets":
+            continue
+        for obj in matching(kind, "CREATE"):
+            return Write(
+                "POST", kind.path(obj["metadata"].get("namespace", "")), _copy_of(kind, obj)
+            )
     return None
 
 
-def _copy(kind: Kind, obj: Object) -> Object:
+def _copy_of(kind: Kind, obj: Object) -> Object:
     """Returns a new object with the content of an existing one."""
     meta = {
         key: value

@@ -56,7 +56,7 @@ NOT_PROBED = (
 )
 def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     """The check detects a ready replica that returns errors by the share of requests that fail. Each
-    Service gets 100 requests, and more if one fails.
+    Service gets at least 110 requests, and more if one fails.
 
     - The default objective detects one faulty replica out of up to eight. One of nine gets 11% of
       the requests, which may by chance stay below the 10% limit, and one of ten or more stays below
@@ -93,10 +93,10 @@ def probe_services(
         raise NotEvaluated("there is no Service to probe", remedy=NAME_NAMESPACES)
 
     active = [workload for workload in inventory.workloads if inventory.wanted(workload)]
-    fronts = (
-        frontend for workload in active for frontend in service_frontends.of(inventory, workload)
-    )
-    frontends = {str(frontend): without_affinity(frontend) for frontend in fronts}
+    frontends = {}
+    for workload in active:
+        for frontend in service_frontends.of(inventory, workload):
+            frontends[str(frontend)] = without_affinity(frontend)
     for service in inventory.services:
         if subject(service) not in frontends:
             judge.skipped(service, NOT_PROBED)

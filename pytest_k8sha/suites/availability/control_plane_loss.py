@@ -65,11 +65,9 @@ _check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
     ],
 )
 def api_servers(bench: LossMeasurement) -> None:
-    """Fails each API server once (killed, frozen or cut off from its etcd, in rotation), then
-    restarts one.
-
-    In this check, each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or
-    disconnected from its etcd. Then one is restarted. The goal `api` sets the time limit.
+    """Each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or disconnected from
+    its etcd. On a cluster without `links=true`, it is stopped instead of disconnected. Then one is
+    restarted. The goal `api` sets the time limit.
     """
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
@@ -109,11 +107,10 @@ def api_servers(bench: LossMeasurement) -> None:
 )
 def store_members(bench: LossMeasurement) -> None:
     """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates
-    the loss of several members, also kills that many at once. Writes must continue, and no
-    acknowledged write may be lost.
+    the loss of several members, also kills that many at once.
 
-    In this check, the etcd leader is killed, the next leader is frozen, and a follower is
-    restarted. No acknowledged write may be lost. The goal `writes` sets the time limit.
+    Writes must continue, and no acknowledged write may be lost. The goal `writes` sets the time
+    limit.
     """
     if not _can_lose_member(bench):
         return
@@ -150,10 +147,8 @@ def store_members(bench: LossMeasurement) -> None:
     causes=[Cause("etcd-failover-fails")],
 )
 def cut_off(bench: LossMeasurement) -> None:
-    """Isolates the etcd leader. It must accept no write, the others must continue, and it must
-    rejoin.
-
-    The check partitions the leader from its peers. The goal `writes` sets the time limit.
+    """Partitions the etcd leader from its peers. It must accept no write, the others must continue,
+    and it must rejoin. The goal `writes` sets the time limit.
     """
     if not _can_lose_member(bench):
         return
@@ -215,12 +210,12 @@ def quorum(bench: LossMeasurement, actions: Iterable[str] = ("kill", "restart"))
         return
 
     for action in actions:
-        _without_quorum(bench, action)
+        _lose_quorum(bench, action)
         if bench.judge.count()[Verdict.FAILED]:
             return
 
 
-def _without_quorum(measurement: LossMeasurement, action: str) -> None:
+def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
     judge = measurement.judge
     engine = MembersEngine(measurement.cluster)
     count = len(measurement.cluster.etcd)
@@ -238,12 +233,13 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
     )
     with Measurement().writing(ledger, store, rate=RATE):
         eventually(
-            lambda: _acknowledged(ledger, 0.0),
+            lambda: _acknowledged_since(ledger, 0.0),
             what="writes are acknowledged before the fault",
             timeout=30.0,
         )
         with experiment.judged(judge) as live:
-            quorum_lost_at = restarted_at = live.report.injected[1]
+            quorum_lost_at = live.report.injected[1]
+            restarted_at = quorum_lost_at
             if action != "restart":  # restarted members are already running again
                 quorum_lost_at = clock.now()
                 live.hold(QUORUM_LOSS_SECONDS)
@@ -254,12 +250,14 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
                     judge, ledger, quorum_lost_at, restarted_at, fault, name=name
                 )
 
+            def new_writes() -> list[Any]:
+                # An earlier write may have been committed while there was still a quorum.
+                acknowledged = _acknowledged_since(ledger, restarted_at)
+                return [attempt for attempt in acknowledged if attempt.invoked > quorum_lost_at]
+
             try:
                 first = eventually(
-                    # An earlier write may have been committed while there was still a quorum.
-                    lambda: [
-                        a for a in _acknowledged(ledger, restarted_at) if a.invoked > quorum_lost_at
-                    ],
+                    new_writes,
                     what="a write",
                     timeout=2 * measurement.goals["quorum"],
                     interval=0.05,
@@ -331,10 +329,8 @@ def _judge_no_acknowledgement(
     causes=[Cause("etcd-failover-fails")],
 )
 def election(bench: LossMeasurement) -> None:
-    """Kills the leader of etcd in a network with a round trip of 100 ms, and measures the time
-    without a leader.
-
-    The check kills the leader. The goal `election` sets the time limit.
+    """Kills the etcd leader in a network with a round trip of 100 ms, and measures the time without
+    a leader. The goal `election` sets the time limit.
     """
     if not _can_lose_member(bench):
         return
@@ -425,5 +421,5 @@ def _can_lose_member(measurement: LossMeasurement) -> bool:
     return False
 
 
-def _acknowledged(ledger: Ledger, since: float) -> list[Any]:
+def _acknowledged_since(ledger: Ledger, since: float) -> list[Any]:
     return [attempt for attempt in ledger.acknowledged() if (attempt.settled or 0.0) > since]

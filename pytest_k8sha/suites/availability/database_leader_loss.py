@@ -227,18 +227,25 @@ def lose(
     elif action == faults.KILL:
         container_killer_of(cluster)
 
+    for batch in _batches(list(map(as_database, systems)), action):
+        _run_batch(cluster, judge, batch, threshold, folder, action)
+
+
+def _batches(databases: Sequence[Database], action: str) -> list[list[Database]]:
+    """Groups the databases that can get the fault at the same time."""
+    if action in {faults.DRAIN, faults.WITH_NODE}:
+        return [[database] for database in databases]
+
     batches: dict[int, list[Database]] = {}
     shards: Counter[str] = Counter()
-    for number, database in enumerate(map(as_database, systems)):
-        is_shard = isinstance(database, PodDatabase) and bool(database.shard)
-        shards[database.namespace] += is_shard
-        turn = shards[database.namespace] - 1 if is_shard else 0
-        batches.setdefault(
-            number if action in {faults.DRAIN, faults.WITH_NODE} else turn, []
-        ).append(database)
-
-    for batch in batches.values():
-        _run_batch(cluster, judge, batch, threshold, folder, action)
+    for database in databases:
+        turn = 0
+        # The shards of one namespace may vote for each other, so each gets its own turn.
+        if isinstance(database, PodDatabase) and database.shard:
+            turn = shards[database.namespace]
+            shards[database.namespace] += 1
+        batches.setdefault(turn, []).append(database)
+    return list(batches.values())
 
 
 def _run_batch(
@@ -256,7 +263,7 @@ def _run_batch(
                 writes = ConcurrentWrites(database, folder, as_application=True)
                 cleanups.callback(_drop_tables, writes)
                 try:
-                    case = _case(judge, database, writes, action)
+                    case = _prepare_case(judge, database, writes, action)
                     if case:
                         case.await_replicas()
                         writers.enter_context(writes)
@@ -280,7 +287,9 @@ def _run_batch(
             judge_case(judge, case, threshold)
 
 
-def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: str) -> Case | None:
+def _prepare_case(
+    judge: Judge, database: Database, writes: ConcurrentWrites, action: str
+) -> Case | None:
     """Returns None, with a finding, for a cache and for a database without failover. Only a kill is still injected
     into the latter, because the kubelet restarts the primary."""
     if not isinstance(database, PodDatabase):

@@ -72,7 +72,8 @@ def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: 
 
 def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: ClusterLock) -> None:
     try:
-        members, delayed = set(database.members()), delayed_replicas(database)
+        members = set(database.members())
+        delayed = delayed_replicas(database)
         replicas = sorted(members - {primary_of(database), *delayed})
         if not replicas:
             judge.skipped(
@@ -103,7 +104,8 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         return
 
     problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
-    observation = f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}"
+    outcome = problems or f"it had a new write after {clock.now() - started:.0f} s"
+    observation = f"{replica} was restarted; {outcome}"
     judge.that(
         not lagging,
         database,
@@ -145,10 +147,12 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
     ],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
-    """Nothing is written to a replica that would accept it. This check then fails, and the failover
-    experiments are inconclusive.
+    """The check tries to write to each replica, which must refuse.
+
+    Nothing is written to a replica that reports that it would accept a write. The check then fails,
+    and the failover experiments are inconclusive.
     """
-    _each(judge, databases, _judge_read_only)
+    _judge_each_database(judge, databases, _judge_read_only)
 
 
 def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
@@ -177,9 +181,8 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
                 continue
 
             try:
-                problem = problem or (
-                    "" if _refuses(database, member, table) else "it acknowledged a write"
-                )
+                if not problem and not _refuses_write(database, member, table):
+                    problem = "it acknowledged a write"
             except K8shaError as error:
                 judge.inconclusive(subject, str(error))
             else:
@@ -191,7 +194,7 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
                 )
 
 
-def _refuses(database: PodDatabase, member: str, table: str) -> bool:
+def _refuses_write(database: PodDatabase, member: str, table: str) -> bool:
     """The reads before and after show that neither a missing table nor a lost connection caused the refusal."""
     with closing(database.session(member)) as session:
         session.read(table)
@@ -229,7 +232,7 @@ def check_services(databases: list[Database], judge: Judge) -> None:
     Service may lead to several shards, and is checked for each. In a sharded database a label that
     only names a StatefulSet, such as OpsTree's `role: leader`, does not count as a role.
     """
-    _each(judge, databases, _judge_services)
+    _judge_each_database(judge, databases, _judge_services)
 
 
 def _judge_services(judge: Judge, database: PodDatabase) -> None:
@@ -256,7 +259,7 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
             judge.that(not problem, subject, seen=observation, code="service-wrong-member")
 
 
-def _each(
+def _judge_each_database(
     judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]
 ) -> None:
     for database in databases:

@@ -90,7 +90,7 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             if isinstance(database, PodDatabase) and (reason := database.exemption()):
                 judge.skipped(database, reason)
                 continue
-            split_brain = _split_brain(database)
+            split_brain = _describe_split_brain(database)
             problems = {} if split_brain else database.lagging(MAX_REPLICATION_LAG)
             delayed = delayed_replicas(database)
             replicas = 0 if split_brain else len(database.members()) - 1 - len(delayed)
@@ -131,7 +131,7 @@ def delayed_replicas(database: Database) -> list[str]:
     return sorted(database.delayed)
 
 
-def _split_brain(database: Database) -> str:
+def _describe_split_brain(database: Database) -> str:
     """Names the members that stay leaders for longer than a failover takes. Empty if there is one leader."""
 
     def leader() -> str:

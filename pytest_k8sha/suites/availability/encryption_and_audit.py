@@ -85,10 +85,14 @@ def encryption(cluster: Cluster, judge: Judge, namespace: str) -> None:
             continue
 
         if judge.control(stored, f"the Secret is read back by {endpoint}"):
-            _judge_raw(cluster, judge, endpoint, f"{PREFIX}/secrets/{namespace}/{name}", secret)
+            _judge_value_in_etcd(
+                cluster, judge, endpoint, f"{PREFIX}/secrets/{namespace}/{name}", secret
+            )
 
 
-def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secret: str) -> None:
+def _judge_value_in_etcd(
+    cluster: Cluster, judge: Judge, server: Endpoint, key: str, secret: str
+) -> None:
     for member in range(len(cluster.etcd)):
         subject = Subject(f"a Secret in etcd member {member}, made by {server}", server)
         try:
@@ -105,13 +109,19 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
             continue
 
         assert raw is not None  # noqa: S101 - `eventually` waited for it
-        encrypted = raw.startswith(ENCRYPTED) and secret.encode() not in raw
-        prefix = raw[: raw.find(b":", len(ENCRYPTED))] if raw.startswith(ENCRYPTED) else raw[:4]
+        has_prefix = raw.startswith(ENCRYPTED)
+        has_plain_text = secret.encode() in raw
+
+        # The name of the encryption provider ends at the next colon.
+        shown = raw.find(b":", len(ENCRYPTED)) if has_prefix else 4
+        observation = f"its raw value begins with {raw[:shown].decode('latin-1')!r}"
+        if has_plain_text:
+            observation = f"{observation}, and holds the Secret in plain text"
+
         judge.that(
-            encrypted,
+            has_prefix and not has_plain_text,
             subject,
-            seen=f"its raw value begins with {prefix.decode('latin-1')!r}"
-            + (", and holds the Secret in plain text" if secret.encode() in raw else ""),
+            seen=observation,
             rule=f"the raw value of a Secret begins with {ENCRYPTED.decode()!r}",
             remedy="back up the key, and restart each kube-apiserver with --encryption-provider-config and the "
             "providers identity, then the new one, so that all can decrypt; restart each again with the new "
@@ -159,26 +169,15 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
 
     Control: the API server answered the request with 404.
     """
-    logs = {
-        name: path
-        for name, path in cluster.provider.logs(cluster.state).items()
-        if name.startswith("audit-")
-    }
+    all_logs = cluster.provider.logs(cluster.state)
+    logs = [path for name, path in all_logs.items() if name.startswith("audit-")]
     if not logs:
         raise Inconclusive("the provider names no audit log")
 
-    offsets = {path: path.stat().st_size if path.exists() else 0 for path in logs.values()}
-    sent: dict[str, Endpoint] = {}
-    for endpoint in control_plane.endpoints(cluster):
-        name = nonce("k8sha-canary")
-        client = cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME)
-        try:
-            client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")
-        except ApiError as error:
-            if judge.control(
-                error.status == 404, f"{endpoint} answers a request for a missing object with 404"
-            ):
-                sent[name] = endpoint
+    offsets = {}
+    for path in logs:
+        offsets[path] = path.stat().st_size if path.exists() else 0
+    sent = _send_canary_requests(cluster, judge, namespace)
 
     def missing() -> list[str]:
         text = "".join(_read_from(path, start) for path, start in offsets.items())
@@ -188,12 +187,13 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
         lambda: not missing(), goal="requests are in the audit log", timeout=AUDIT_TIMEOUT
     )
     absent = [] if are_logged else missing()
+
     for name, server in sent.items():
+        outcome = f"is not in it after {AUDIT_TIMEOUT:.0f} s" if name in absent else "is in it"
         judge.that(
             name not in absent,
             f"the audit log of {server}",
-            seen=f"a request for {name} "
-            + (f"is not in it after {AUDIT_TIMEOUT:.0f} s" if name in absent else "is in it"),
+            seen=f"a request for {name} {outcome}",
             rule="a request that was answered is in the audit log",
             remedy="give kube-apiserver an audit policy whose rules log at Metadata or more, with no None before them; "
             "check apiserver_audit_event_total and apiserver_audit_error_total",
@@ -201,6 +201,21 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
             code="request-not-audited",
             about=server,
         )
+
+
+def _send_canary_requests(cluster: Cluster, judge: Judge, namespace: str) -> dict[str, Endpoint]:
+    """Asks each API server for a ConfigMap that does not exist. Returns the servers by that name."""
+    sent = {}
+    for endpoint in control_plane.endpoints(cluster):
+        name = nonce("k8sha-canary")
+        client = cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME)
+        try:
+            client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")
+        except ApiError as error:
+            control = f"{endpoint} answers a request for a missing object with 404"
+            if judge.control(error.status == 404, control):
+                sent[name] = endpoint
+    return sent
 
 
 def _read_from(path: Path, start: int) -> str:

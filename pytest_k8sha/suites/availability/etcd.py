@@ -64,11 +64,14 @@ def judge_voters(looks: list[Look]) -> Iterator[Finding]:
         summary += f"; {len(learners)} non-voting (learner): {', '.join(learners)}"
 
     even = len(voters) % 2 == 0
+    tolerance = f"{tolerated} may be lost"
+    if even:
+        tolerance = f"{tolerance}, the same as with one member fewer"
+
     yield Finding.that(
         len(voters) >= MIN_VOTERS and not even,
         ObjectRef.for_name("etcd"),
-        f"{summary}; {tolerated} may be lost"
-        + (", the same as with one member fewer" if even else ""),
+        f"{summary}; {tolerance}",
         rule=f"{MIN_VOTERS} voting members or more, an odd number, so that one may be lost",
         remedy="add one member at a time as a learner (etcdctl member add --learner), because a voting member that has "
         "not started counts against the quorum; promote the learner (etcdctl member promote) until 3 or 5 "

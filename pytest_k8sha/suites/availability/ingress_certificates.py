@@ -109,11 +109,14 @@ class TlsHost:
     @property
     def secret_keys(self) -> list[tuple[str, str]]:
         """The namespace and name of each Secret. A listener refers to its Secrets as ``NAMESPACE/NAME``."""
-        parts = (
-            secret.rpartition("/") if self.is_listener else ("", "", secret)
-            for secret in self.secrets
-        )
-        return [(namespace or self.namespace, name) for namespace, _, name in parts]
+        if not self.is_listener:
+            return [(self.namespace, secret) for secret in self.secrets]
+
+        keys = []
+        for secret in self.secrets:
+            namespace, _, name = secret.rpartition("/")
+            keys.append((namespace or self.namespace, name))
+        return keys
 
     @property
     def serves_secrets(self) -> bool:
@@ -369,15 +372,18 @@ def _managed_certificate(
 ) -> Object | None:
     """Returns the issuer's resource for the host's Secret, or else the one for the presented certificate: Secrets may
     be copied to other namespaces, and a controller may have one certificate for all hosts."""
-    keys = tls_host.secret_keys if tls_host.serves_secrets else []
-    issued = next((sources.orders[key] for key in keys if key in sources.orders), None)
-    if issued or isinstance(certificate, str):
-        return issued
+    if tls_host.serves_secrets:
+        for key in tls_host.secret_keys:
+            if key in sources.orders:
+                return sources.orders[key]
 
-    resources = sources.orders.values()
-    return next(
-        (r for r in resources if _issuer_of(r).has_issued(r, certificate, tls_host.host)), None
-    )
+    if isinstance(certificate, str):
+        return None
+
+    for resource in sources.orders.values():
+        if _issuer_of(resource).has_issued(resource, certificate, tls_host.host):
+            return resource
+    return None
 
 
 def _check_validity(

@@ -159,14 +159,15 @@ def _request_target(
     is unreachable from this machine."""
     rule = (ingress["spec"].get("rules") or [{}])[0]
     host = str(rule.get("host") or "").replace("*", "k8sha")
-    path = ((rule.get("http") or {}).get("paths") or [{}])[0].get("path") or "/"
-    secure = any(
-        not tls.get("hosts") or rule.get("host") in tls["hosts"]
-        for tls in ingress["spec"].get("tls") or []
-    )
-    scheme, number = ("https", 443) if secure else ("http", 80)
+    paths = (rule.get("http") or {}).get("paths") or [{}]
+    path = paths[0].get("path") or "/"
+    tls_entries = ingress["spec"].get("tls") or []
+    secure = any(not tls.get("hosts") or rule.get("host") in tls["hosts"] for tls in tls_entries)
+    scheme = "https" if secure else "http"
+    number = 443 if secure else 80
     ports = [p for p in service["spec"]["ports"] if p.get("protocol", "TCP") == "TCP"]
-    port = next((p for p in ports if p["port"] == number or p.get("name") == scheme), ports[0])
+    matching = [port for port in ports if port["port"] == number or port.get("name") == scheme]
+    port = matching[0] if matching else ports[0]
     address = address_of(cluster, service, inventory.nodes, (), port)
     if address is None:
         raise Inconclusive(f"{subject(service)} cannot be reached from this machine")

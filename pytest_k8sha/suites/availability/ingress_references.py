@@ -37,8 +37,7 @@ if TYPE_CHECKING:
     on_copy="configuration",
 )
 def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    """On manifests, a missing Service, Gateway or ReferenceGrant is reported only if the manifests
-    appear to contain the objects of that namespace. Otherwise the result is unknown.
+    """The Service and the port of each backend of an Ingress must exist.
 
     For HTTPRoutes, GRPCRoutes, TLSRoutes, TCPRoutes and UDPRoutes of `gateway.networking.k8s.io`,
     the check requires the following:
@@ -49,6 +48,9 @@ def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
     - A backend or certificate in another namespace has a ReferenceGrant.
     - The Gateway's class exists, and no condition of the route, Gateway or listener reports a
       problem.
+
+    On manifests, a missing Service, Gateway or ReferenceGrant is reported only if the manifests
+    appear to contain the objects of that namespace. Otherwise the result is unknown.
     """
     judge.add(results(cluster, namespaces))
 

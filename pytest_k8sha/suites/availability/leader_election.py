@@ -140,7 +140,11 @@ def candidates(
     reads=["leases.coordination.k8s.io"],
 )
 def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
-    """Lease durations that a managed service or OpenShift's operator sets are not checked."""
+    """The check reads the Leases of the scheduler and the controller manager. It also fails for a
+    static control-plane pod with `--leader-elect=false`.
+
+    Lease durations that a managed service or OpenShift's operator sets are not checked.
+    """
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
     judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
@@ -153,25 +157,30 @@ def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
     """Reports each static control-plane pod whose flags disable leader election. The Lease does not reveal such an
     instance as long as the others renew it."""
     for pod in pods:
-        component = node_roles.component_of(pod) or (pod["metadata"].get("labels") or {}).get(
-            "component"
-        )
-        flags = [
-            flag
-            for c in pod["spec"]["containers"]
-            for key in ("command", "args")
-            for flag in c.get(key) or []
-        ]
-        values = [
-            flag.partition("=")[2].lower()
-            for flag in flags
-            if flag.partition("=")[0] == "--leader-elect"
-        ]
-        if component in control_plane.LEADERS and values and values[-1] in {"false", "f", "0"}:
-            subject = ObjectRef("Pod", pod["metadata"]["name"], "kube-system")
-            observation = f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads"
-            remedy = f"start {component} with --leader-elect=true on each member"
-            judge.failed(subject, seen=observation, remedy=remedy, code="leader-election-disabled")
+        labels = pod["metadata"].get("labels") or {}
+        component = node_roles.component_of(pod) or labels.get("component")
+        value = _leader_elect_value(pod)
+        if component in control_plane.LEADERS and value in {"false", "f", "0"}:
+            judge.failed(
+                ObjectRef("Pod", pod["metadata"]["name"], "kube-system"),
+                seen=f"it runs with --leader-elect={value}, so it is active even if another {component} leads",
+                remedy=f"start {component} with --leader-elect=true on each member",
+                code="leader-election-disabled",
+            )
+
+
+def _leader_elect_value(pod: Mapping[str, Any]) -> str:
+    """Returns the value of the last ``--leader-elect`` flag, which is the one that counts."""
+    arguments: list[str] = []
+    for container in pod["spec"]["containers"]:
+        arguments += container.get("command") or []
+        arguments += container.get("args") or []
+
+    for argument in reversed(arguments):
+        flag, _, value = argument.partition("=")
+        if flag == "--leader-elect":
+            return str(value.lower())
+    return ""
 
 
 def _holder(lease: Mapping[str, Any] | None) -> str:
@@ -300,10 +309,10 @@ def freeze_leaders(
     resumed_at = clock.now()
     for leader, process in zip(leaders, processes, strict=True):
         if leader.after:
-            _judge_return(cluster, judge, leader, process, resumed_at)
+            _judge_step_down(cluster, judge, leader, process, resumed_at)
 
 
-def _judge_return(
+def _judge_step_down(
     cluster: Cluster, judge: Judge, leader: LeaderChange, process: str, resumed_at: float
 ) -> None:
     """Checks that the old leader exits, after client-go's renew deadline of 10 s. Until then two are active."""
@@ -312,11 +321,11 @@ def _judge_return(
         lambda: instance() != process, timeout=leader.allowed, interval=_POLL_INTERVAL, growth=1.0
     )
     restarted = instance() != process
+    state = "had stepped down" if restarted else f"was still active alongside {leader.after}"
     judge.that(
         restarted,
         f"{leader.name} that led before",
-        seen=f"{leader.before} {'had stepped down' if restarted else 'was still active alongside ' + leader.after} "
-        f"{clock.now() - resumed_at:.0f} s after it resumed",
+        seen=f"{leader.before} {state} {clock.now() - resumed_at:.0f} s after it resumed",
         rule=f"a leader that has been replaced steps down within {leader.allowed:.0f} s",
         remedy=f"see the log of {leader.name}: it must exit when it loses its Lease (--leader-elect-renew-deadline)",
         name=leader.name,
@@ -356,7 +365,7 @@ def kill_leaders(
 
         _await_successors(cluster, leaders)
         for leader in leaders:
-            _judge(judge, leader)
+            _judge_takeover(judge, leader)
 
         if all(leader.after for leader in leaders):
             faults = " and ".join(
@@ -377,7 +386,8 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
                 continue
 
             if holder and holder != leader.before:
-                leader.after, leader.hi = holder, clock.now() - leader.ended[0]
+                leader.after = holder
+                leader.hi = clock.now() - leader.ended[0]
             else:
                 leader.lo = max(0.0, requested - leader.ended[1])
 
@@ -393,7 +403,7 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
     )
 
 
-def _judge(judge: Judge, leader: LeaderChange) -> None:
+def _judge_takeover(judge: Judge, leader: LeaderChange) -> None:
     fault = FAULT_DESCRIPTIONS[leader.action]
     outcome = f"and no other instance took over within {leader.lo:.1f} s"
     if leader.after:
@@ -416,10 +426,8 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
     try:
         node = canary.placed(cluster, namespace, nonce("after"))
     except WaitTimeout as error:
-        subject, problem = (
-            Subject("a new Deployment", ObjectRef.for_name("Deployment")),
-            canary.trouble(error),
-        )
+        subject = Subject("a new Deployment", ObjectRef.for_name("Deployment"))
+        problem = canary.trouble(error)
         rule = "after the change of leaders a new Deployment gets its pod"
         remedy = "read the logs of the new leaders: they hold their Leases but do no work"
         judge.failed(

@@ -74,9 +74,9 @@ def check_replica_loss(cluster: Cluster, namespace: str, demands: Thresholds, ju
 
 
 def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) -> None:
-    """Runs the trial on each component. Each change must happen within ``limit`` seconds. The probe pods are created in
+    """Tests each component. Each change must happen within ``limit`` seconds. The probe pods are created in
     the run's ``namespace``."""
-    for replicas in _installed(cluster, NETWORK_COMPONENTS):
+    for replicas in _installed_components(cluster, NETWORK_COMPONENTS):
         try:
             _require_ready(replicas)
             if len(replicas.pods) == 1:
@@ -89,22 +89,23 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
 
             with (
                 ClusterLock(cluster, "network", RESTART_TIMEOUT),
-                _network(cluster, judge, namespace) as network,
+                _network_changes(cluster, judge, namespace) as network,
             ):
-                _run(network, judge, replicas, limit)
+                _lose_each_replica(network, judge, replicas, limit)
         except K8shaError as error:
             judge.inconclusive(_subject(replicas), str(error))
 
 
-def _installed(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[Replicas]:
+def _installed_components(
+    cluster: Cluster, components: Iterable[NetworkComponent]
+) -> list[Replicas]:
     candidates = served(cluster, components)
     installed = [
         replicas for component in candidates for replicas in replicas_of(cluster, component)
     ]
     if not installed:
-        raise NotEvaluated(
-            f"there is no {' or '.join(c.name for c in candidates) or 'known network add-on'}"
-        )
+        names = " or ".join(component.name for component in candidates)
+        raise NotEvaluated(f"there is no {names or 'known network add-on'}")
     return installed
 
 
@@ -115,7 +116,9 @@ def _require_ready(replicas: Replicas) -> None:
 
 
 @contextmanager
-def _network(cluster: Cluster, judge: Judge, namespace: str) -> Iterator[changes.NetworkChanges]:
+def _network_changes(
+    cluster: Cluster, judge: Judge, namespace: str
+) -> Iterator[changes.NetworkChanges]:
     nodes = probe_pods.usable_node_names(cluster)
     if nodes[MAX_NODES:]:
         judge.skipped(
@@ -132,7 +135,9 @@ def _network(cluster: Cluster, judge: Judge, namespace: str) -> Iterator[changes
         )
 
 
-def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limit: float) -> None:
+def _lose_each_replica(
+    network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limit: float
+) -> None:
     cluster = network.cluster
     baseline = {step.name: step for step in network.measure(max(limit, probe_pods.START_DEADLINE))}
     for step in baseline.values():
@@ -140,7 +145,7 @@ def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limi
             raise Inconclusive(f"none was stopped, because even without a fault, {step.problem}")
         judge.measure(f"{replicas}: {step.name}, without a fault", step.seconds, "s")
 
-    for victim in _victims(cluster, judge, replicas):
+    for victim in _replicas_to_stop(cluster, judge, replicas):
         with stopped(cluster, victim, replicas.component.container) as fault:
             failed = not _judge_takeover(cluster, judge, replicas, victim, fault.start, limit)
             steps = network.measure(limit)
@@ -168,7 +173,7 @@ def _subject(replicas: Replicas, aspect: str = "") -> Subject:
     )
 
 
-def _victims(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Object]:
+def _replicas_to_stop(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Object]:
     """Returns the leader. Without one, each agent depends on any one of the replicas, so they are stopped in turn."""
     find_leader = replicas.component.leader
     if find_leader is None:
@@ -277,7 +282,7 @@ def check_relay_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> Non
 
 def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
     """Stops one replica of each relay and starts it again. It must reach all nodes within ``limit`` seconds."""
-    for replicas in _installed(cluster, FLOW_RELAYS):
+    for replicas in _installed_components(cluster, FLOW_RELAYS):
         try:
             _require_ready(replicas)
             with ClusterLock(cluster, "network", RESTART_TIMEOUT):
@@ -287,7 +292,8 @@ def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
 
 
 def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float) -> None:
-    relay, (victim, *survivors) = replicas.component, replicas.pods
+    relay = replicas.component
+    victim, *survivors = replicas.pods
     assert isinstance(relay, FlowRelay)  # noqa: S101 - it comes from FLOW_RELAYS
 
     def judge_peers(pod: Object, when: str, code: str) -> bool:
@@ -299,7 +305,8 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
         observation = (
             f"{name_of(pod)} is connected to {len(peers) - len(missing)} of {len(peers)} nodes"
         )
-        observation += f" after {limit:g} s, and not to {', '.join(missing[:5])}" if missing else ""
+        if missing:
+            observation = f"{observation} after {limit:g} s, and not to {', '.join(missing[:5])}"
         return judge.that(
             not missing,
             _subject(replicas, when),

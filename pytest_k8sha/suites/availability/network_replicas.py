@@ -52,14 +52,14 @@ def check_replicas(cluster: Cluster, judge: Judge) -> None:
 
 
 def evaluate(replicas: Replicas, nodes: int) -> Finding:
-    """``nodes`` is the size of the cluster."""
+    """Checks the replicas of one component, on a cluster with this number of ``nodes``."""
     component = replicas.component
     ready = len(replicas.ready)
     total = len(replicas.pods)
     used = sorted({pod["spec"]["nodeName"] for pod in replicas.ready})
-    observation = f"{ready} of {total} replicas are ready" + (
-        f", on {', '.join(used)}" if used else ""
-    )
+    observation = f"{ready} of {total} replicas are ready"
+    if used:
+        observation = f"{observation}, on {', '.join(used)}"
     code = ""
     remedy = component.scale_remedy
     if ready and nodes == 1:

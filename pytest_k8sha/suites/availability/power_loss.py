@@ -1,7 +1,7 @@
 """Shares one power loss among all checks that would stop the same nodes.
 
-Most of such a trial is spent waiting for the cluster to notice the loss. The first check injects the fault, and the
-measurements for the others are taken during it.
+Most of such an experiment is spent waiting for the cluster to notice the loss. The first check
+injects the fault, and the measurements for the others are taken during it.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ class PowerLosses:
     ) -> None:
         """Runs `zones.lose`, and takes the measurements of the checks that share the loss."""
         require_workloads(inventory)
-        sharing = self._sharing(cluster, inventory, zones.choose(inventory).nodes)
+        sharing = self._checks_sharing(cluster, inventory, zones.choose(inventory).nodes)
         rescheduling = None
         if sharing:
             # requests need no canary; the other checks report the error when they run.
@@ -150,25 +150,17 @@ class PowerLosses:
         self._pending.discard((cluster.name, check))
         result = self._results.pop((cluster.name, check), None)
         if result is not None:
-            judge.measures += result.measures
-            judge.timelines += result.timelines
-            judge.tables |= result.tables
-            judge.findings += [
-                replace(f, rule=f.rule or judge.rule, remedy=f.remedy or judge.remedy)
-                if f.is_failed
-                else f
-                for f in result.findings
-            ]
+            _copy_result(result, judge)
             return
 
-        domain = _domain(check, inventory)
-        sharing = self._sharing(cluster, inventory, domain.nodes)
+        domain = _choose_domain(check, inventory)
+        sharing = self._checks_sharing(cluster, inventory, domain.nodes)
         Rescheduling(
             cluster, namespace, inventory, {domain: judge, **dict(sharing.values())}, self._allowed
         ).run()
         self._store_results(cluster, sharing)
 
-    def _sharing(
+    def _checks_sharing(
         self, cluster: Cluster, inventory: Inventory, nodes: Collection[str]
     ) -> dict[str, tuple[Place, Judge]]:
         """Returns the pending checks that would stop exactly these nodes."""
@@ -176,7 +168,7 @@ class PowerLosses:
         for check_id in CHOOSERS:
             with suppress(Inconclusive):
                 is_pending = (cluster.name, check_id) in self._pending
-                if is_pending and (domain := _domain(check_id, inventory)).nodes == nodes:
+                if is_pending and (domain := _choose_domain(check_id, inventory)).nodes == nodes:
                     sharing[check_id] = domain, Judge()
         return sharing
 
@@ -186,5 +178,21 @@ class PowerLosses:
             self._results[cluster.name, check_id] = judge
 
 
-def _domain(check_id: str, inventory: Inventory) -> Place:
+def _copy_result(result: Judge, judge: Judge) -> None:
+    """Gives a check what was recorded for it during another check's power loss."""
+    judge.measures += result.measures
+    judge.timelines += result.timelines
+    judge.tables |= result.tables
+
+    for finding in result.findings:
+        if finding.is_failed:
+            # The judge that recorded it did not have the check's rule and remedy.
+            rule = finding.rule or judge.rule
+            remedy = finding.remedy or judge.remedy
+            judge.findings.append(replace(finding, rule=rule, remedy=remedy))
+        else:
+            judge.findings.append(finding)
+
+
+def _choose_domain(check_id: str, inventory: Inventory) -> Place:
     return CHOOSERS[check_id](inventory, but=failure_domains.control_planes(inventory.nodes))

@@ -35,10 +35,10 @@ def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -
     from pytest_k8sha.whatif.change import rehearsal
 
     change = require_change(whatif)
-    return rehearsal.rehearse(cluster, change, whatif.base, _journal(cluster), stack)
+    return rehearsal.rehearse(cluster, change, whatif.base, _require_journal(cluster), stack)
 
 
-def _journal(cluster: Cluster) -> Journal:
+def _require_journal(cluster: Cluster) -> Journal:
     if cluster.journal is None:
         raise NotEvaluated("a copy can only be created in a run that has a journal")
     return cluster.journal
@@ -55,8 +55,7 @@ def _journal(cluster: Cluster) -> Journal:
     ],
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
-    """Applies each manifest to a copy. Changes that depend on operators or webhooks are
-    inconclusive.
+    """Applies each manifest to a copy.
 
     It fails for an unknown or immutable field, and for a refusal by admission. A changed immutable
     field passes if the deployment tool recreates the object; see AVL-CHG-003.
@@ -239,6 +238,6 @@ def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> No
 
     report(
         judge,
-        resilience.effects(rehearsal, _journal(cluster)),
+        resilience.effects(rehearsal, _require_journal(cluster)),
         "no rehearsed loss or drain gets worse",
     )

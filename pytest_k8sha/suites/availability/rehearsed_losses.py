@@ -115,7 +115,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     if len(zones) < 2:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
 
-    _judge(judge, sweep, zones, namespaces)
+    _rehearse_and_judge(judge, sweep, zones, namespaces)
     for node in sorted(
         sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))
     ):
@@ -131,12 +131,9 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size and pods share
-    one trial.
-
-    Nodes with the same labels, taints, size and pods share one scenario. Pods and the control plane
-    are judged as in AVL-WIF-001.
+    one scenario. Pods and the control plane are judged as in AVL-WIF-001.
     """
-    _judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
+    _rehearse_and_judge(judge, sweep, scenarios.nodes(sweep.source.snapshot), namespaces)
 
 
 @_check(
@@ -169,7 +166,7 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     - OpenShift's guard pods. A drain evicts them through their budgets, and they return after the
       uncordon.
     """
-    _judge(judge, sweep, [scenarios.upgrade(sweep.source.snapshot)], namespaces)
+    _rehearse_and_judge(judge, sweep, [scenarios.upgrade(sweep.source.snapshot)], namespaces)
 
 
 @_check(
@@ -193,7 +190,7 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     ],
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
-    """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned.
+    """Rehearses each `--lose` and `--drain` separately.
 
     The nodes of `--lose` are judged as in AVL-WIF-001. Those of `--drain` are all cordoned, then
     drained as in AVL-WIF-003, and stay cordoned. A pod with `karpenter.sh/do-not-disrupt` makes
@@ -205,7 +202,7 @@ def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Seque
         *(select("lose", text) for text in whatif.lose),
         *(select("drain", text) for text in whatif.drain),
     ]
-    _judge(judge, sweep, selected, namespaces)
+    _rehearse_and_judge(judge, sweep, selected, namespaces)
 
 
 def require_selection(whatif: WhatIf) -> None:
@@ -216,7 +213,7 @@ def require_selection(whatif: WhatIf) -> None:
         )
 
 
-def _judge(
+def _rehearse_and_judge(
     judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]
 ) -> None:
     from pytest_k8sha.clusters.providers.twin.gaps import gaps

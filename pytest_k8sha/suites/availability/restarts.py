@@ -66,7 +66,7 @@ class Restarts:
 
     def admission(self) -> Admission:
         cluster = self.cluster
-        source = _source(self.cluster)
+        source = _source_of_copy(self.cluster)
         if source:
             version = source.version
         else:
@@ -84,7 +84,7 @@ class Restarts:
         )
 
 
-def _source(cluster: Cluster) -> About | None:
+def _source_of_copy(cluster: Cluster) -> About | None:
     if cluster.state.provider != "twin":
         return None
     from pytest_k8sha.clusters.providers.twin.provider import about
@@ -93,7 +93,7 @@ def _source(cluster: Cluster) -> About | None:
 
 
 def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
-    source = _source(cluster)
+    source = _source_of_copy(cluster)
     if source:
         # The copy may not serve the kind.
         plural = re.sub("y$", "ie", re.sub("s$", "se", kind.lower())) + "s"

@@ -119,7 +119,8 @@ def delete_session_pods(
 
     with traffic, recorder:
         candidates = [
-            _session(judge, recorder.last, frontend, probe) for frontend, probe in traffic.probes
+            _find_session(judge, recorder.last, frontend, probe)
+            for frontend, probe in traffic.probes
         ]
         sessions = [
             session for session in candidates if session and _await_responses(judge, session)
@@ -133,19 +134,19 @@ def delete_session_pods(
         sessions = [
             s
             for s in sessions
-            if _recovered(judge, recorder.last, s) and _await_responses(judge, s)
+            if _has_recovered(judge, recorder.last, s) and _await_responses(judge, s)
         ]
         affine_pods = [PodTarget(session.front.workload, session.home) for session in sessions]
         lost, confirmed = delete(affine_pods, action="kill")
 
     for session, affine_pod in zip(sessions, affine_pods, strict=True):
         if affine_pod in confirmed:
-            _judge(judge, recorder, session, lost)
+            _judge_session(judge, recorder, session, lost)
 
     traffic.judge(judge)
 
 
-def _session(
+def _find_session(
     judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe: Probe
 ) -> ClientSession | None:
     instance, affine_pod = answering_pod(state, frontend, probe)
@@ -164,12 +165,16 @@ def _session(
 def _await_responses(judge: Judge, session: ClientSession) -> bool:
     """Waits until the client has received enough responses while other pods were ready. Returns whether it has."""
     if not session.others:
-        return True  # `_judge` reports that there is no other pod
+        return True  # `_judge_session` reports that there is no other pod
 
     since = clock.now()
+
+    def count_responses() -> int:
+        return sum(sample.ok and sample.sent >= since for sample in session.probe.samples())
+
     try:
         eventually(
-            lambda: sum(sample.ok and sample.sent >= since for sample in session.probe.samples()),
+            count_responses,
             what=f"{session.front} answers its client {MIN_RESPONSES} times",
             timeout=TIMEOUT_MARGIN + 2 * MIN_RESPONSES / session.front.rate,
             accept=lambda count: count >= MIN_RESPONSES,
@@ -182,7 +187,7 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
     return True
 
 
-def _recovered(judge: Judge, state: ClusterState, session: ClientSession) -> bool:
+def _has_recovered(judge: Judge, state: ClusterState, session: ClientSession) -> bool:
     """Returns whether all replicas are ready after the first loss, so that the client's pod may be deleted too."""
     workload = session.front.workload
     complete = len(state.ready(workload)) >= workload.replicas
@@ -204,50 +209,51 @@ def _ready_until(recorder: StateRecorder, session: ClientSession, lost: float) -
     return lost
 
 
-def _judge(
+def _judge_session(
     judge: Judge, recorder: StateRecorder, session: ClientSession, lost: tuple[float, float]
 ) -> None:
-    answered = sorted(
-        (sample for sample in session.probe.samples() if sample.ok), key=lambda sample: sample.sent
-    )
-    ready = _ready_until(recorder, session, lost[0])
-    before = [sample.instance for sample in answered if sample.done <= ready]
-    other_instances = sorted({*before} - {session.said})
-    if other_instances:
+    """Checks that the client stayed on its pod, and moved to one other pod when that was lost.
+
+    ``lost`` has the times at which the injection of that loss began and ended.
+    """
+    loss_began, loss_ended = lost
+    answered = [sample for sample in session.probe.samples() if sample.ok]
+    answered.sort(key=lambda sample: sample.sent)
+
+    ready_until = _ready_until(recorder, session, loss_began)
+    before = [sample.instance for sample in answered if sample.done <= ready_until]
+    strays = [instance for instance in before if instance != session.said]
+    if strays:
         judge.failed(
             session.front,
-            seen=f"{sum(instance != session.said for instance in before)} of {len(before)} requests of one client were "
-            f"answered by {', '.join(other_instances)}, while its pod {session.home} stayed ready",
+            seen=f"{len(strays)} of {len(before)} requests of one client were "
+            f"answered by {', '.join(sorted(set(strays)))}, while its pod {session.home} stayed ready",
             rule="a client stays on its pod for as long as that pod is ready",
             remedy="set sessionAffinity: ClientIP on the Service, or keep sessions outside of the pods",
             code="session-not-sticky",
         )
         return
 
-    if any(
-        sample.instance != session.said for sample in answered if ready < sample.done <= lost[0]
-    ):
+    while_unready = [sample for sample in answered if ready_until < sample.done <= loss_began]
+    if any(sample.instance != session.said for sample in while_unready):
         reason = f"its client moved to another pod when {session.home} became unready, which no fault had caused"
         judge.inconclusive(session.front, reason)
         return
 
-    after = dropwhile(
-        lambda instance: instance == session.said,
-        [s.instance for s in answered if s.sent >= lost[1]],
-    )
-    successors = list(dict.fromkeys(after))
     if not session.others:
-        judge.inconclusive(
-            session.front,
-            f"{session.home} was its only ready pod: session affinity cannot be shown",
-        )
+        reason = f"{session.home} was its only ready pod: session affinity cannot be shown"
+        judge.inconclusive(session.front, reason)
         return
 
+    after = [sample.instance for sample in answered if sample.sent >= loss_ended]
+    after_move = dropwhile(lambda instance: instance == session.said, after)
+    successors = list(dict.fromkeys(after_move))
+    path = ", then to ".join(successors) or "the pod that took its name"
     judge.that(
         len(successors) <= 1,
         session.front,
         seen=f"{len(before)} requests in a row were answered by {session.home} while others were replaced; when it was "
-        f"lost, the client went to {', then to '.join(successors) or 'the pod that took its name'}",
+        f"lost, the client went to {path}",
         rule="a client whose pod is lost gets one other pod, and stays there",
         code="session-not-sticky-after-loss",
     )

@@ -1,4 +1,4 @@
-"""The trial for a store with a quorum: its servers are stopped one after the other during writes and reads.
+"""The experiment for a store with a quorum: its servers are stopped one after the other during writes and reads.
 
 One lost server must stop nothing. A second may stop the requests that no longer have their quorum. No acknowledged
 object may ever be lost.
@@ -54,7 +54,7 @@ class Remedies:
 
 
 class QuorumStore(Writer, Protocol):
-    """An empty store that the trial may fill. Its ``str`` is the subject of the findings."""
+    """An empty store that the experiment may fill. Its ``str`` is the subject of the findings."""
 
     def get(self, seq: int) -> Sequence[Record]:
         """Reads one object as a client would; empty if that fails. Raises `K8shaError` if no request was sent."""
@@ -121,7 +121,7 @@ class ServerLossTrial:
         with Measurement() as measurement:
             measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
             measurement.enter_context(self._reader)
-            if not self._await(Fault("the start", clock.now(), clock.now()), self._samples):
+            if not self._await_success(Fault("the start", clock.now(), clock.now()), self._samples):
                 raise Inconclusive(
                     "requests fail without a fault; check the Service and its NetworkPolicies"
                 )
@@ -130,7 +130,7 @@ class ServerLossTrial:
                 for pod, container in victims:
                     fault = faults.enter_context(stopped(cluster, pod, container["name"]))
                     lost.append(pod)
-                    self._hold(container)
+                    self._await_detection(container)
                     if not self._judge_loss(fault, [name_of(pod) for pod in lost]):
                         break
 
@@ -153,47 +153,52 @@ class ServerLossTrial:
                 name = f"{self._store}: longest time without {operation}"
                 self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi, outage=True)
 
-        self._verify("after the restart")
+        self._judge_objects("after the restart")
 
-    def _hold(self, container: Object) -> None:
+    def _await_detection(self, container: Object) -> None:
         """Waits until requests that hang have timed out, and readiness probes have noticed the loss."""
         probe = container.get("readinessProbe") or {}
         detection = probe.get("periodSeconds", 0) * probe.get("failureThreshold", 0)
         clock.pause(min(self._limit, 2 * REQUEST_TIMEOUT + detection))
 
     def _judge_loss(self, fault: Fault, lost: list[str]) -> bool:
-        """Returns whether all required requests succeed."""
+        """Checks writes, reads and objects without these pods. Returns whether all required requests succeed."""
         phase = PHASES[len(lost) - 1]
-        failed = False
         margins = {operation: self._store.margin(lost, operation) for operation in self._samples}
-        self._await(
-            fault, [operation for operation, (has_quorum, _) in margins.items() if has_quorum]
-        )
-        stopped_pods = f"{' and '.join(lost)} {'were' if lost[1:] else 'was'} stopped"
+        with_quorum = [operation for operation, (has_quorum, _) in margins.items() if has_quorum]
+        self._await_success(fault, with_quorum)
+
+        failed = False
+        verb = "were" if len(lost) > 1 else "was"
         for operation, (has_quorum, figures) in margins.items():
             subject = Subject(f"{self._store}: {operation}, {phase}", self._store)
-            observation = f"{operation} failed while {stopped_pods}; {figures}"
             if self._has_recovered(subject, fault, operation):
                 continue
-            if has_quorum or len(lost) == 1:
-                remedy = self._remedies.routing if has_quorum else self._remedies.quorum
-                code = f"{'unavailable' if has_quorum else 'no-quorum'}:{operation}"
-                self._judge.failed(subject, seen=observation, remedy=remedy, code=code)
-                failed = True
+
+            observation = f"{operation} failed while {' and '.join(lost)} {verb} stopped; {figures}"
+            if has_quorum:
+                remedy = self._remedies.routing
+                code = f"unavailable:{operation}"
+            elif len(lost) == 1:  # The quorum must survive the loss of one server.
+                remedy = self._remedies.quorum
+                code = f"no-quorum:{operation}"
             else:
                 self._judge.passed(subject, f"{observation}, so this is correct")
+                continue
 
-        if margins["reads"][0]:
-            self._verify(phase)
+            self._judge.failed(subject, seen=observation, remedy=remedy, code=code)
+            failed = True
+
+        can_read, figures = margins["reads"]
+        if can_read:
+            self._judge_objects(phase)
         else:
-            self._judge.skipped(
-                Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1]
-            )
+            self._judge.skipped(Subject(f"{self._store}: objects, {phase}", self._store), figures)
         return not failed
 
     def _judge_restart(self) -> None:
         ready = Fault("the restart", clock.now(), clock.now())
-        self._await(ready, self._samples)
+        self._await_success(ready, self._samples)
         for operation in self._samples:
             subject = Subject(f"{self._store}: {operation}, after the restart", self._store)
             if not self._has_recovered(subject, ready, operation):
@@ -214,7 +219,7 @@ class ServerLossTrial:
             self._store.require_client()
         return recovery.bounded
 
-    def _await(self, fault: Fault, operations: Collection[str]) -> bool:
+    def _await_success(self, fault: Fault, operations: Collection[str]) -> bool:
         def is_steady() -> bool:
             return all(
                 Outage(self._samples[operation]()).recovery_of(fault).bounded
@@ -226,7 +231,7 @@ class ServerLossTrial:
             is_steady, goal="requests succeed", timeout=timeout, interval=0.5, growth=1.0
         )
 
-    def _verify(self, phase: str) -> None:
+    def _judge_objects(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""
         numbers = [attempt.seq for attempt in self._ledger.acknowledged()]
         deadline = clock.Deadline(self._limit)

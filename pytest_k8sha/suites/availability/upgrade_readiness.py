@@ -71,7 +71,8 @@ def planned(
     ],
 )
 def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
-    """It fails on this evidence:
+    """The check looks for uses of API versions that the target version no longer serves. It fails on
+    this evidence:
 
     - In `managedFields`, the last write of a client used a removed version. Kubernetes' own
       components are ignored.
@@ -89,7 +90,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     """
     from pytest_k8sha.whatif.upgrade import api_usage, removed_apis
 
-    _require_tables(judge, upgrade)
+    _report_unknown_version(judge, upgrade)
     removals = removed_apis.between(upgrade.current, upgrade.target)
     if cluster.state.provider == "twin":
         served = [removal for removal in removals if "beta" in removal.version]
@@ -98,7 +99,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     else:
         kinds = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
         served = [removal for removal in removals if (removal.api_version, removal.kind) in kinds]
-        metrics, reason = _metrics(cluster)
+        metrics, reason = _read_metrics(cluster)
 
     judge.add(api_usage.in_objects(upgrade, served))
     if metrics:
@@ -112,7 +113,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
         )
 
 
-def _metrics(cluster: Cluster) -> tuple[str, str]:
+def _read_metrics(cluster: Cluster) -> tuple[str, str]:
     """The metrics of the API server, or the reason why there are none."""
     try:
         text = str(cluster.client.get("/metrics"))
@@ -143,7 +144,7 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     such as `glusterfs` (1.26), `cephfs` and `rbd` (1.31), or `gitRepo` (disabled by default in
     1.33, and always in 1.36).
     """
-    _require_tables(judge, upgrade)
+    _report_unknown_version(judge, upgrade)
     judge.add(volume_types.removed(upgrade))
 
 
@@ -169,8 +170,8 @@ def judge_volumes(judge: Judge, upgrade: Upgrade) -> None:
     ],
 )
 def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
-    """It applies the version skew policy of Kubernetes to the time when the API server is upgraded and
-    the nodes are not. The limits are in minor versions:
+    """The check applies Kubernetes' version skew policy to the time when the API server is upgraded
+    and the nodes are not. The limits are in minor versions:
 
     - The API server moves one step at a time.
     - The controller manager and the scheduler are not newer than the API server, and at most 1
@@ -199,8 +200,8 @@ def judge_skew(judge: Judge, upgrade: Upgrade) -> None:
     ],
 )
 def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
-    """It reads required node selectors, node affinity, topology keys and allowed topologies in all
-    objects. In custom resources, it recognises them by field names such as `nodeSelector` and
+    """The check reads required node selectors, node affinity, topology keys and allowed topologies
+    in all objects. In custom resources, it recognises them by field names such as `nodeSelector` and
     Calico's `peerSelector`. The verdict depends on the label:
 
     - `node-role.kubernetes.io/master`, for a target of 1.24 or later, fails with kubeadm, is
@@ -219,7 +220,7 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     pool has labelled a node. On a copy or a snapshot, a label from `kubectl label` that only some
     nodes of a pool have is inconclusive, and one on the entire pool is not found.
     """
-    _require_tables(judge, upgrade)
+    _report_unknown_version(judge, upgrade)
     judge.add(node_labels.dependants(upgrade))
     if upgrade.snapshot["nodes"] and not upgrade.original_nodes:
         judge.skipped(
@@ -228,7 +229,7 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
         )
 
 
-def _require_tables(judge: Judge, upgrade: Upgrade) -> None:
+def _report_unknown_version(judge: Judge, upgrade: Upgrade) -> None:
     if upgrade.target > versions.NEWEST:
         reason = f"removals are known only up to 1.{versions.NEWEST}; update pytest-k8sha"
         judge.inconclusive(ObjectRef.for_name(f"Kubernetes 1.{upgrade.target}"), reason)

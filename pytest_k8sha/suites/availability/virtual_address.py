@@ -170,13 +170,14 @@ class BalancerHosts:
         fault.undone = clock.now()
 
     def _await_proxy(self, host: str, *, is_stopped: bool) -> Reading:
+        def has_state(reading: Reading) -> bool:
+            return host not in reading.errors and (host in reading.stopped) == is_stopped
+
         try:
             return eventually(
                 self.read,
                 what=f"the proxy on {host} {'has stopped' if is_stopped else 'runs'}",
-                accept=lambda reading: (
-                    host not in reading.errors and (host in reading.stopped) == is_stopped
-                ),
+                accept=has_state,
                 timeout=TIMEOUT,
             )
         except WaitTimeout as error:
@@ -378,9 +379,8 @@ def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading
     if gap > MAX_GAP:
         judge.inconclusive(subject, f"the hosts could not be read for {gap:.0f} s")
     else:
-        sequence = " → ".join(
-            holders[0] for holders, _ in groupby(r.holders for r in readings if len(r.holders) == 1)
-        )
+        holders = [reading.holders[0] for reading in readings if len(reading.holders) == 1]
+        sequence = " → ".join(holder for holder, _ in groupby(holders))
         judge.passed(
             subject, f"{sequence}; never two in {len(readings)} readings, at most {gap:.1f} s apart"
         )

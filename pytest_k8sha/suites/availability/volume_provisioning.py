@@ -101,19 +101,14 @@ def _judge_class(
     claim = claims.create({"metadata": {"name": nonce("claim")}, "spec": spec}, namespace)
     pods: list[Object] = []
     try:
-        pods.append(escape_pods.create(cluster.client, _pod(namespace, image, claim)))
+        pods.append(escape_pods.create(cluster.client, _pod_with_claim(namespace, image, claim)))
         bound = _await_bound(cluster, claim, threshold.within)
         rule = f"a claim is bound within {threshold.within:g} s ({threshold.source})"
         observation = f"a claim was {bound.describe('bound')}"
         if bound.hi is None:
-            events = (
-                event
-                for involved in (claim, pods[0])
-                for event in escape_pods.events(cluster, involved)
-            )
-            observation += (
-                f": {'; '.join(dict.fromkeys(event.get('message', '') for event in events))[:400]}"
-            )
+            events = [*escape_pods.events(cluster, claim), *escape_pods.events(cluster, pods[0])]
+            messages = dict.fromkeys(event.get("message", "") for event in events)
+            observation = f"{observation}: {'; '.join(messages)[:400]}"
 
         name = f"{subject} binds a claim"
         duration = MeasuredDuration.until(
@@ -121,7 +116,7 @@ def _judge_class(
         )
         duration.judge(judge, seen=observation, rule=rule)
         if bound.hi is not None:
-            _judge_content(cluster, judge, subject, pods, _pod(namespace, image, claim))
+            _judge_content(cluster, judge, subject, pods, _pod_with_claim(namespace, image, claim))
     except NotEvaluated as error:
         judge.inconclusive(subject, error.problem)
     finally:
@@ -172,7 +167,7 @@ def _judge_content(
     )
 
 
-def _pod(namespace: str, image: str, claim: Object) -> Object:
+def _pod_with_claim(namespace: str, image: str, claim: Object) -> Object:
     pod = pod_with_volume(name_of(claim), {"image": image, "args": ["pause"]}, PLACE, USER)
     return {"metadata": {"name": nonce("keeper"), "namespace": namespace}, "spec": pod}
 

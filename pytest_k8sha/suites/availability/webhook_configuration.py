@@ -73,31 +73,20 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Findin
     of other namespaces."""
     chosen = set(namespaces)
     all_webhooks = list(webhooks.read_all(cluster))
-    for kind, configuration, webhook in webhooks.configured(cluster) if not chosen else ():
-        if not (webhook.get("clientConfig") or {}).get("service"):
-            name = f"webhook {configuration}/{webhook['name']}"
-            ref = ObjectRef(kind, configuration, api_version="admissionregistration.k8s.io/v1")
-            yield Finding.skipped(
-                name, "it is called by URL, so its server is not known", about=ref
-            )
-
-    for hook in all_webhooks:
-        if not chosen and not webhooks.is_selected(hook, chosen):
-            yield Finding.skipped(hook, "the cluster's provider manages it; --namespace selects it")
+    if not chosen:
+        yield from _skipped_webhooks(cluster, all_webhooks)
 
     selected = webhooks.read(cluster, chosen)
     for hook in selected:
         for result in webhooks.judged([hook]):
-            blocks_own_pods = result.is_failed and result.code == "blocks-own-pods"
-            yield (
-                replace(result, fix=_exclude_own_namespace(cluster, hook))
-                if blocks_own_pods
-                else result
-            )
+            if result.is_failed and result.code == "blocks-own-pods":
+                yield replace(result, fix=_exclude_own_namespace(cluster, hook))
+            else:
+                yield result
 
     for hook in selected:
         if hook.fails and hook.webhook.get("rules") and not hook.has_selector:
-            yield from _manual_endpoints(cluster, hook)
+            yield from _check_manual_endpoints(cluster, hook)
 
     namespaces_by_name = {
         n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")
@@ -121,7 +110,21 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Findin
     yield from webhook_outages.problems(selected, state)
 
 
-def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
+def _skipped_webhooks(cluster: Cluster, hooks: Iterable[Hook]) -> Iterator[Finding]:
+    """Names the webhooks that a run on the whole cluster does not check."""
+    for kind, configuration, webhook in webhooks.configured(cluster):
+        if not (webhook.get("clientConfig") or {}).get("service"):
+            name = f"webhook {configuration}/{webhook['name']}"
+            ref = ObjectRef(kind, configuration, api_version="admissionregistration.k8s.io/v1")
+            reason = "it is called by URL, so its server is not known"
+            yield Finding.skipped(name, reason, about=ref)
+
+    for hook in hooks:
+        if not webhooks.is_selected(hook, set()):
+            yield Finding.skipped(hook, "the cluster's provider manages it; --namespace selects it")
+
+
+def _check_manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
     """Checks a Service without a selector, which still needs a ready endpoint."""
     spec = hook.service["spec"]
     meta = hook.service["metadata"]
@@ -146,7 +149,11 @@ def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
 
 
 def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:
-    """Only if no other pod would escape the webhook. A mutating webhook may add something that its own pods need."""
+    """Returns the fix that excludes the webhook's own namespace, unless another pod would escape
+    the webhook.
+
+    A mutating webhook gets no fix, because it may add something that its own pods need.
+    """
     namespace = hook.home["metadata"]["name"]
     pods = cluster.snapshot.list("v1", "Pod", namespace)
     if hook.mutating or namespace == "default" or not hook.pods or len(pods) != len(hook.pods):

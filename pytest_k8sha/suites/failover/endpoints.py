@@ -57,16 +57,19 @@ class EndpointReplies:
 
 def query_endpoints(fleet_state: Overview, leads: Iterable[ResolvedName]) -> list[EndpointReplies]:
     """Sends requests to every API server of the fleet and every declared service."""
-    endpoints = [*_servers(fleet_state), *_services(leads)]
+    endpoints = [*_api_server_endpoints(fleet_state), *_service_endpoints(leads)]
     requests = [endpoint.order for endpoint in endpoints if endpoint.order is not None]
     replies = iter(ask(requests, times=TIMES))
-    return [
-        EndpointReplies(endpoint, next(replies) if endpoint.order is not None else None)
-        for endpoint in endpoints
-    ]
+    results = []
+    for endpoint in endpoints:
+        if endpoint.order is None:
+            results.append(EndpointReplies(endpoint))
+        else:
+            results.append(EndpointReplies(endpoint, next(replies)))
+    return results
 
 
-def _servers(fleet_state: Overview) -> Iterator[Endpoint]:
+def _api_server_endpoints(fleet_state: Overview) -> Iterator[Endpoint]:
     for status in fleet_state.sights:
         title = f"API server of {status.name}"
         if status.name not in fleet_state.clusters:
@@ -74,12 +77,12 @@ def _servers(fleet_state: Overview) -> Iterator[Endpoint]:
             continue
 
         try:
-            yield _server(title, fleet_state.clusters[status.name])
+            yield _api_server_endpoint(title, fleet_state.clusters[status.name])
         except K8shaError as error:
             yield Endpoint(title, WITHIN, problem=str(error))
 
 
-def _server(title: str, cluster: Cluster) -> Endpoint:
+def _api_server_endpoint(title: str, cluster: Cluster) -> Endpoint:
     """Returns the API server's endpoint, with the address and CA certificates of the cluster's context."""
     config = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None).config
     cluster_entry = config["clusters"][0]["cluster"]
@@ -104,7 +107,7 @@ def _server(title: str, cluster: Cluster) -> Endpoint:
     return Endpoint(title, WITHIN, request)
 
 
-def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
+def _service_endpoints(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
     """Yields each resolved address of each service once, or again if other settings apply to it."""
     yielded: set[str] = set()
     for resolved in resolved_names:
@@ -136,10 +139,8 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
     causes=[Cause("endpoint-unreachable")],
 )
 def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
-    """Checks that each endpoint returns the expected response every time.
-
-    The check fails when an API server or a service returns no valid response, or presents a
-    certificate for another name. Each address is tested separately.
+    """The check sends three requests to each API server, and to each address of each service. It
+    fails when one of them gets no valid response, or a certificate for another name.
     """
     for result in visits:
         if result.replies is None:
@@ -166,11 +167,9 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     causes=[Cause("endpoint-slow", "hygiene", "{object} {responds|respond} too slowly")],
 )
 def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
-    """Checks the median latency of each endpoint, including connection set-up and handshake. An
-    endpoint that fails is inconclusive.
-
-    The check fails when the median of three requests, each on a new connection, takes longer than
-    `within` (1 s).
+    """The check fails when the median of three requests, each on a new connection, takes longer
+    than `within` (1 s). The time includes the connection set-up and the handshake. An endpoint
+    whose requests fail is inconclusive.
     """
     for result in visits:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:

@@ -67,12 +67,14 @@ def without_drift(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
             "no set of objects is declared as identical",
             remedy="declare `sets` in the federation plan",
         )
-    judge.table(
-        "drift", [row for set_plan in plan.sets for row in _compare(judge, fleet_state, set_plan)]
-    )
+    rows = []
+    for set_plan in plan.sets:
+        rows += _judge_set(judge, fleet_state, set_plan)
+    judge.table("drift", rows)
 
 
-def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
+def _judge_set(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
+    """Compares one set of objects across the clusters. Returns a table row for each difference."""
     object_set = ObjectRef.for_name(f"set {set_plan.name}")
     names = [status.name for status in readable_clusters(judge, fleet_state, "")]
     reachable = {name: fleet_state.clusters[name] for name in names if name in fleet_state.clusters}

@@ -288,21 +288,21 @@ def _judge_loaded(
     suffix: str = "",
     skip_reason: str = "",
 ) -> None:
+    """Checks that a server has loaded each declared rule. Reports one finding for each source."""
     keys = {(rule.group, rule.name) for rule in loaded}
-    for source in dict.fromkeys(rule.source for rule in declared):
-        names = [
-            rule.name
-            for rule in declared
-            if rule.source == source and (rule.group, rule.name) not in keys
-        ]
+    unloaded: dict[str, list[str]] = {rule.source: [] for rule in declared}
+    for rule in declared:
+        if (rule.group, rule.name) not in keys:
+            unloaded[rule.source].append(rule.name)
+
+    for source, names in unloaded.items():
         subject = Subject(source + suffix, source)
         if not names:
             judge.passed(subject, "its rules are loaded")
         elif skip_reason:
             judge.skipped(subject, skip_reason)
         else:
-            problem = (
-                f"no server has loaded {', '.join(names[:5])}{' and others' if names[5:] else ''}"
-            )
+            rest = " and others" if len(names) > 5 else ""
+            problem = f"no server has loaded {', '.join(names[:5])}{rest}"
             remedy = "run k8sha lint on it, and check that a server selects it"
             judge.failed(subject, seen=problem, remedy=remedy, code="rule-not-loaded")

@@ -256,14 +256,13 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         except K8shaError as error:
             unreadable[status.name] = str(error)
 
-    foreign = [a for a in resolved.addresses if not {*owners.get(a, ())} & {*allowed}]
+    foreign = [a for a in resolved.addresses if set(allowed).isdisjoint(owners.get(a, ()))]
     unknown = [name for name in allowed if name in unreadable]
-    owner_of = {
-        a: " and ".join(owners.get(a, ["no cluster of the fleet"])) for a in resolved.addresses
-    }
-    observation = "resolves to " + ", ".join(
-        f"{a} of {owner_of[a]}" for a in foreign or resolved.addresses
-    )
+    described = []
+    for address in foreign or resolved.addresses:
+        clusters = owners.get(address, ["no cluster of the fleet"])
+        described.append(f"{address} of {' and '.join(clusters)}")
+    observation = f"resolves to {', '.join(described)}"
     mismatch = f"{observation}; expected {resolved.service.object} of {' or '.join(allowed)}"
     if foreign and unknown and not any(a in owners for a in foreign):
         reason = f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}"
@@ -272,7 +271,7 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         code = "unexpected-address:" + ",".join(sorted(foreign))
         judge.failed(resolved, seen=mismatch, name=resolved.ref.name, code=code)
     elif any({*owners[a]} - {*allowed} for a in resolved.addresses):
-        # For example, overlapping networks.
+        # A cluster that must not serve it has the same address, as in overlapping networks.
         judge.inconclusive(resolved, mismatch)
     else:
         judge.passed(resolved, observation)

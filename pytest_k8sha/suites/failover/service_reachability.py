@@ -143,18 +143,20 @@ def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer]
         cluster.resource("v1", "ConfigMap").create(
             {"metadata": {"name": AUTHORITIES}, "data": data}, namespace
         )
-        (pod,) = stack.enter_context(escape_pods.serving(cluster, [_pod(image, namespace, files)]))
+        (pod,) = stack.enter_context(
+            escape_pods.serving(cluster, [_client_pod(image, namespace, files)])
+        )
         answers = []
         for number, file in enumerate(files, 1):
             agent = replace(escape_pods.agent(cluster, pod), port=escape_pods.PORT + number)
-            answers += _by_http(agent, [service for service in web if service.ca == file])
+            answers += _ask_by_http(agent, [service for service in web if service.ca == file])
 
-        answers += [_by_tcp(cluster, pod, service) for service in tcp]
+        answers += [_ask_by_tcp(cluster, pod, service) for service in tcp]
         failed = any(answer.well is False for answer in answers)
         return answers, _connect(cluster, pod, KNOWN, TIMEOUT) if failed else ""
 
 
-def _pod(image: str, namespace: str, files: Sequence[Path | None]) -> Object:
+def _client_pod(image: str, namespace: str, files: Sequence[Path | None]) -> Object:
     """Returns a pod with the agent, and for each CA file an HTTP proxy container that trusts only that file."""
     pod = probe_pods.pod_of(nonce("ask"), {}, None, image, (escape_pods.PORT,))
     pod["metadata"]["namespace"] = namespace
@@ -176,7 +178,7 @@ def _pod(image: str, namespace: str, files: Sequence[Path | None]) -> Object:
     return pod
 
 
-def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
+def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     """Sends all requests at once, so that none reuses another one's connection.
 
     The last target is the pod itself, which shows that the tunnel works and how much latency it adds.
@@ -189,7 +191,7 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
 
     def proxy_responds() -> bool:
         (lane,) = agent.batch([targets[-1].errand("")], TIMEOUT)
-        return _result(targets[-1], "", lane).outcome is Outcome.OK
+        return _result_of(targets[-1], "", lane).outcome is Outcome.OK
 
     eventually(proxy_responds, what="the pod can send HTTP requests", timeout=probe_pods.ANSWERS)
     requests = [(target, secrets.token_hex(6)) for target in targets for _ in range(TIMES)]
@@ -197,21 +199,21 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     if not all(lane.done for lane in lanes):  # the tunnel to the pod may be what timed out
         eventually(proxy_responds, what="the pod can still send HTTP requests", timeout=TIMEOUT)
 
-    exchanges = zip(requests, lanes, strict=True)
-    measured = [
-        Reply(_result(target, marker, lane), lane.latency or TIMEOUT)
-        for (target, marker), lane in exchanges
-    ]
+    measured = []
+    for (target, marker), lane in zip(requests, lanes, strict=True):
+        result = _result_of(target, marker, lane)
+        measured.append(Reply(result, lane.latency or TIMEOUT))
     *replies, own_replies = [
         Replies(measured[start : start + TIMES]) for start in range(0, len(measured), TIMES)
     ]
     overhead = max(reply.seconds for reply in own_replies)
     return [
-        _timed(service, batch, overhead) for service, batch in zip(services, replies, strict=True)
+        _answer_of(service, batch, overhead)
+        for service, batch in zip(services, replies, strict=True)
     ]
 
 
-def _result(target: Relayed, marker: str, lane: Lane) -> Result:
+def _result_of(target: Relayed, marker: str, lane: Lane) -> Result:
     if lane.problem:
         return Result(Outcome.MISSED, detail=lane.problem)
     if lane.answered is None:
@@ -219,17 +221,15 @@ def _result(target: Relayed, marker: str, lane: Lane) -> Result:
     return target.heard(marker, lane.status, lane.body)
 
 
-def _timed(service: ServicePlan, replies: Replies, overhead: float) -> Answer:
+def _answer_of(service: ServicePlan, replies: Replies, overhead: float) -> Answer:
     """Evaluates the replies. ``overhead`` is the latency that the tunnel to the pod may have added."""
     name = service.target.name
     worst = replies.worst
     took = replies.latency
     if worst.outcome is not Outcome.OK:
-        return Answer(
-            name,
-            None if worst.outcome is Outcome.MISSED else False,
-            f"{worst.outcome}: {worst.detail}",
-        )
+        # A request that could not be sent says nothing about the service.
+        well = None if worst.outcome is Outcome.MISSED else False
+        return Answer(name, well, f"{worst.outcome}: {worst.detail}")
 
     summary = f"answers in {1000 * took:.0f} ms, {1000 * service.within:.0f} ms allowed"
     if took - overhead <= service.within < took:
@@ -240,7 +240,7 @@ def _timed(service: ServicePlan, replies: Replies, overhead: float) -> Answer:
     return Answer(name, took <= service.within, summary)
 
 
-def _by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> Answer:
+def _ask_by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> Answer:
     """Checks that most connections open in time, by the pod's own clock, and that none is refused."""
     request = service.target.describe()
     within = min(service.within, TIMEOUT)

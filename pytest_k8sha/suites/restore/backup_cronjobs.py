@@ -49,11 +49,11 @@ def plans_to_check(
         return list(plans)
 
     jobs = [job["metadata"] for job in cluster.resource("batch/v1", "CronJob").list()]
-    cronjob_plans = [
-        aged(ApplicationPlan(namespace=meta["namespace"], cronjob=meta["name"]), rpo)
-        for meta in sorted(jobs, key=lambda meta: (meta["namespace"], meta["name"]))
-        if is_judged(meta["namespace"], ()) and NAMED.search(meta["name"])
-    ]
+    cronjob_plans = []
+    for namespace, name in sorted((meta["namespace"], meta["name"]) for meta in jobs):
+        if is_judged(namespace, ()) and NAMED.search(name):
+            plan = ApplicationPlan(namespace=namespace, cronjob=name)
+            cronjob_plans.append(aged(plan, rpo))
     if not cronjob_plans:
         raise NotEvaluated(
             "the restore plan names no application that backs itself up, and no CronJob has backup, dump or "

@@ -49,7 +49,7 @@ JOB_TTL = 3600
 
 @dataclass
 class Trial:
-    """The result of one trial: the tables ``before`` and ``after`` the job ran, and those the dump ``restored``."""
+    """The result of one restore: the tables ``before`` and ``after`` the job ran, and those the dump ``restored``."""
 
     before: dict[str, Table]
     after: dict[str, Table]
@@ -119,7 +119,7 @@ def _test_dump(
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
     try:
-        check_newest_dump(judge, plan, _kept(cluster, plan))
+        check_newest_dump(judge, plan, _newest_stored_dump(cluster, plan))
     except K8shaError as error:
         judge.inconclusive(_subject(plan), str(error))
 
@@ -142,7 +142,7 @@ def _skip_reason(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[Nam
     return f"its namespace has no {operators.engines()} to restore it in"
 
 
-def _kept(cluster: Cluster, plan: ApplicationPlan) -> Latest:
+def _newest_stored_dump(cluster: Cluster, plan: ApplicationPlan) -> Latest:
     """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
     there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
@@ -319,19 +319,21 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
             after.writers,
             after.sample,
         ):
-            shortfall = "" if restored.holds(before) else f" of {before.rows}"
-            shortfall += (
-                ", with different content" if shortfall and restored.rows == before.rows else ""
-            )
+            if restored.holds(before):
+                shortfall = ""
+            elif restored.rows == before.rows:
+                shortfall = f" of {before.rows}, with different content"
+            else:
+                shortfall = f" of {before.rows}"
             observation = f"{restored.rows} rows were restored{shortfall}"
             judge.that(
                 restored.holds(before), subject, seen=observation, name=name, code="rows-differ"
             )
         else:
-            _report_busy(judge, subject, name, before, after, restored)
+            _judge_changing_table(judge, subject, name, before, after, restored)
 
 
-def _report_busy(
+def _judge_changing_table(
     judge: Judge, subject: str, name: str, before: Table, after: Table, restored: Table
 ) -> None:
     """Reports on a table that changed while it was dumped."""

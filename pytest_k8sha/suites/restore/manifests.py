@@ -128,11 +128,9 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     # Two API groups may have kinds with the same name, such as Service; count them separately.
     by_qualified_kind = Counter(key.qualified for key in inspection.backup.objects)
     for kind in sorted({*plan.required, *older}):
-        count = (
-            by_qualified_kind[kind]
-            if kind in older
-            else max(by_qualified_kind[kind], by_kind[kind])
-        )
+        count = by_qualified_kind[kind]
+        if kind not in older:
+            count = max(count, by_kind[kind])
         subject = ObjectRef.for_name(f"kind {kind}")
         remedy = "include this kind in the backup"
         judge.that(count > 0, subject, seen=f"{count} objects", remedy=remedy, code="kind-missing")
@@ -208,7 +206,7 @@ def _dry_run_error(cluster: Cluster, key: Key, obj: dict[str, Any]) -> K8shaErro
 
 
 def _describe(error: K8shaError | None) -> str:
-    """Validation quotes the values that it rejects."""
+    """Describes an error without the values that validation quotes, which may be secret."""
     causes = (
         f"{field}: {redact_text(message)}".removeprefix(": ")
         for field, message in sorted(_causes(error))
@@ -259,9 +257,9 @@ def current(
     uid = about["cluster"]["uid"]
     cluster_uid = cluster.capabilities.uid
     if uid and cluster_uid:
-        origin = f"the cluster with the uid {uid}" + (
-            "" if uid == cluster_uid else ", which is a different cluster"
-        )
+        origin = f"the cluster with the uid {uid}"
+        if uid != cluster_uid:
+            origin = f"{origin}, which is a different cluster"
         remedy = "name a backup of this cluster"
         judge.that(
             uid == cluster_uid,
@@ -316,13 +314,11 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     started only has to be present; one that was created later is ignored."""
     inspection.must_be_named()
     backed_up = inspection.good.objects
-    fresh = {
-        key: why
-        for key, obj in inspection.live.items()
-        if (
-            why := normalize.changed_after_backup(obj, inspection.began, in_backup=key in backed_up)
-        )
-    }
+    fresh = {}
+    for key, obj in inspection.live.items():
+        why = normalize.changed_after_backup(obj, inspection.began, in_backup=key in backed_up)
+        if why:
+            fresh[key] = why
     expected = {key: obj for key, obj in inspection.live.items() if key not in fresh}
     comparable = {key: obj for key, obj in backed_up.items() if key not in fresh}
     comparison = completeness.compare(expected, comparable)
@@ -355,7 +351,9 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
 def check_restores(
     manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge
 ) -> None:
-    """- Each object is *restored-equal*, *restored-different*, *missing*, *skipped-by-rule*, *extra*
+    """The check restores the backup into an empty cluster, and compares each object with the backup.
+
+    - Each object is *restored-equal*, *restored-different*, *missing*, *skipped-by-rule*, *extra*
       or *unknown*. Different, missing and unknown objects do not pass. An object is unknown if its
       request got no response, for example after a timeout, and the object does not exist
       afterwards.

@@ -84,7 +84,7 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
         subject = Subject(f"claim {plan.namespace}/{plan.restored}", claim)
         try:
             backup_time = _backup_time(cluster, plan)
-            before, restored_tree, after = _read(cluster, plan)
+            before, restored_tree, after = _read_claims(cluster, plan)
         except K8shaError as error:
             judge.inconclusive(subject, str(error))
             continue
@@ -167,7 +167,7 @@ def compare(  # noqa: PLR0913, RUF100
     judge.that(not differences, subject, seen=observation, rule=rule, code="files-differ")
 
 
-def _read(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
+def _read_claims(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
     """Reads the source, the restored claim, and the source again."""
     claims = {SOURCE: plan.claim, RESTORED: plan.restored}
     with helper_pod.reading(cluster, plan.namespace, claims, plan.image) as reader:

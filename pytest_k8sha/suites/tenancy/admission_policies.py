@@ -179,9 +179,10 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
             of_kind = [
                 violation for violation in violations if violation.body["kind"] == compliant["kind"]
             ]
-            for requester, client in (
-                authors(tenant, *RESOURCES[compliant["kind"]]) if of_kind else ()
-            ):
+            if not of_kind:
+                continue
+
+            for requester, client in authors(tenant, *RESOURCES[compliant["kind"]]):
                 if not positive_control(judge, client, create(compliant), requester):
                     continue
 
@@ -251,7 +252,7 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     name=f"{tenant.namespace}, by {requester}",
                 )
                 keep_image = Attempt("keep the image", "PATCH", path, body=same_image)
-                for violation, patch, expected_text, code in _changes(tenant):
+                for violation, patch, expected_text, code in _violating_patches(tenant):
                     attempt = Attempt(violation, "PATCH", path, body=patch)
                     subject = f"{tenant.namespace}: a Deployment changed so that it {violation}, by {requester}"
                     control = keep_image if expected_text == FORBIDDEN_IMAGE else None
@@ -260,7 +261,7 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
             deployments.delete(name, tenant.namespace)
 
 
-def _changes(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
+def _violating_patches(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
     def template(**spec: Any) -> dict[str, Any]:
         return {"spec": {"template": spec}}
 
@@ -320,15 +321,16 @@ def refused(
     sender = client or cluster.client
     send = partial(attempt.error, sender)
     answer = send()
-    if answer is None and (propagation_left := _unsettled(cluster)):
+    if answer is None and (propagation_left := _propagation_left(cluster)):
         with contextlib.suppress(WaitTimeout):
             answer = eventually(send, what="a new policy is in force", timeout=propagation_left)
 
     if answer is None:
-        causes = _causes(cluster, attempt)
-        explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(
-            cluster
-        )
+        causes = _why_admitted(cluster, attempt)
+        if causes:
+            explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes)
+        else:
+            explanation = _describe_bindings(cluster)
         remedies = "; ".join(f"{policy}: {advice}" for policy, _, advice in causes)
         judge.failed(
             subject,
@@ -355,7 +357,7 @@ def refused(
         judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
 
 
-def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
+def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
     """Returns the name, reason and remedy for each policy or webhook for this kind that could not deny the request."""
     try:
         rules = admission_rules.read(cluster, attempt.namespace) if attempt.namespace else []
@@ -420,7 +422,7 @@ def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
         return []
 
 
-def _unsettled(cluster: Cluster) -> float:
+def _propagation_left(cluster: Cluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
     created = [
         datetime.fromisoformat(binding["metadata"]["creationTimestamp"])
@@ -430,7 +432,7 @@ def _unsettled(cluster: Cluster) -> float:
     return max(0.0, PROPAGATION_TIMEOUT - max(0.0, age))
 
 
-def _policies(cluster: Cluster) -> str:
+def _describe_bindings(cluster: Cluster) -> str:
     """Describes the cluster's policies, so that the reader can see why none denied the request."""
     try:
         bindings = _bindings(cluster)

@@ -86,12 +86,9 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
     ],
 )
 def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates a tenant from each template and watches its namespaces. Quota, limits and policies
-    must exist by the first binding, which gives users access. Everything must exist when the
-    tenant is reported ready.
-
-    The check creates a temporary tenant. It passes when the tenant is fully set up before its first
-    binding is created, and before it is reported ready.
+    """Creates a temporary tenant from each template, and watches its namespaces. Quota, limits and
+    policies must exist by the first binding, which gives users access. Everything must exist when
+    the tenant is reported ready.
 
     The check detects what is missing *after* it sees the first binding, so it can miss a gap that
     is shorter than one poll. It never fails a tenant that is fully set up.
@@ -101,7 +98,7 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         deadline = clock.Deadline(DEADLINE)
         with ThreadPoolExecutor(1) as pool:
             creation = pool.submit(template.model.create, cluster, order)
-            missing_early = _at_the_first_binding(
+            missing_early = _missing_at_first_binding(
                 cluster, order.namespaces, template, creation.done
             )
             tenant = creation.result()
@@ -127,7 +124,7 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
                 )
 
 
-def _at_the_first_binding(
+def _missing_at_first_binding(
     cluster: Cluster, namespaces: Sequence[str], template: TenantTemplate, done: Any
 ) -> dict[str, list[str]]:
     """Returns what was missing in each namespace when its first binding appeared."""
@@ -166,23 +163,20 @@ def _at_the_first_binding(
 )
 def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a tenant from each template, deletes it, and recreates it with the same name.
-    Leftover bindings must grant the new tenant nothing, and a token of the old service account
-    must not authenticate as the new one.
-
-    The check passes when a re-created tenant has none of its earlier permissions, and the old token
-    is rejected.
+    Leftover bindings must grant the new tenant nothing, and a token of the old service account must
+    be rejected.
     """
     for template in templates_in_use(tenants):
         name = nonce("anew")
         old = template.model.create(cluster, template.another(name))
-        token = _token(judge, old)
+        token = _unused_token_client(judge, old)
         template.model.delete(old)
         if not _await_deletion(judge, cluster, old):
             continue
 
         stale = [
-            *_bindings(cluster, old, "ClusterRoleBinding"),
-            *_bindings(cluster, old, "RoleBinding"),
+            *_bindings_naming(cluster, old, "ClusterRoleBinding"),
+            *_bindings_naming(cluster, old, "RoleBinding"),
         ]
         new = template.model.create(cluster, template.another(name))
         with deleted_afterwards(template, new):
@@ -238,7 +232,9 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
     return True
 
 
-def _bindings(cluster: Cluster, tenant: Tenant, kind: str, namespace: str = "") -> list[Object]:
+def _bindings_naming(
+    cluster: Cluster, tenant: Tenant, kind: str, namespace: str = ""
+) -> list[Object]:
     """Returns the bindings that name the tenant's subjects."""
     identifiers = identifiers_of(tenant)
     listed = cluster.resource(RBAC, kind).list(namespace)
@@ -258,7 +254,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     role = cluster.resource(RBAC, ref["kind"]).find(
         ref["name"], namespace if ref["kind"] == "Role" else ""
     )
-    people = [*new.personas.values(), *_accounts(cluster, new, binding)]
+    people = [*new.personas.values(), *_bound_accounts(cluster, new, binding)]
     for rule in (role or {}).get("rules") or []:
         for pair, persona in product(_pairs(rule), people):
             may, reason = persona.may(**vars(pair), namespace=namespace)
@@ -281,7 +277,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     )
 
 
-def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
+def _bound_accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
     """Returns the new tenant's service accounts that a binding names, directly or by group. Unused ones count too: a
     pod without serviceAccountName runs as ``default``."""
     accounts = set()
@@ -308,7 +304,7 @@ def _pairs(rule: dict[str, Any]) -> Iterator[Pair]:
         yield Pair("get" if verb == "*" else verb, "" if group == "*" else group, plural, sub, name)
 
 
-def _token(judge: Judge, tenant: Tenant) -> Client | None:
+def _unused_token_client(judge: Judge, tenant: Tenant) -> Client | None:
     """Returns a client with an unused token of the old tenant's workload, because the API server caches a used one for
     ten seconds (TokenSuccessCacheTTL). A second token proves that such tokens are valid."""
     account = next((p for p in tenant.personas.values() if p.account), None)
@@ -341,10 +337,8 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
         else:
             judge.inconclusive(subject, f"an error is not a refusal: {error}")
     else:
-        observation, remedy = (
-            f"the API server authenticates it as {user}",
-            "bind tokens to the account's uid",
-        )
+        observation = f"the API server authenticates it as {user}"
+        remedy = "bind tokens to the account's uid"
         judge.failed(
             subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant"
         )
@@ -371,9 +365,6 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
 def judge_concurrent_creation(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates two tenants from each template concurrently. No persona of one may have permissions
     in the other, and no binding of one may name a subject of the other.
-
-    The check passes when two tenants that are created concurrently do not get access to each
-    other's namespaces.
     """
     for template in templates_in_use(tenants):
         orders = [template.another(nonce(f"twin-{letter}")) for letter in "ab"]
@@ -409,7 +400,7 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
             scoped.passed(subject, f"has none of {len(MIXED)} checked permissions")
 
     for space in other.namespaces:
-        for binding in _bindings(cluster, tenant, "RoleBinding", space):
+        for binding in _bindings_naming(cluster, tenant, "RoleBinding", space):
             judge.failed(
                 binding,
                 seen=f"it belongs to {other}, and names a subject of {tenant}",

@@ -86,9 +86,7 @@ class FailingCopy:
     ],
 )
 def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends objects of a kind that each copy matches, on create and on update.
-
-    The check does not stop any webhook. Instead, it creates a broken copy of each validating
+    """The check does not stop any webhook. Instead, it creates a broken copy of each validating
     webhook and each denying policy that covers a tenant's namespace. The copy has the same rules
     and `failurePolicy`, but the webhook points to a closed port, and the policy has an expression
     error. It matches only the check's own objects, by namespace and label. If such an object is
@@ -97,25 +95,25 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     """
     require_created_tenants(tenants)
     for tenant in tenants:
-        copies = failing_copies(cluster, tenant)
-        testable = [
-            (twin, kind) for twin in copies if (kind := _kind_of(cluster, tenant, twin.rules))
-        ]
-        for twin in copies:
-            if twin not in [t for t, _ in testable]:
+        testable = []
+        for failing_copy in failing_copies(cluster, tenant):
+            sample = _matching_sample(cluster, tenant, failing_copy.rules)
+            if sample:
+                testable.append((failing_copy, sample))
+            else:
                 reason = "matches no kind that tenants usually create"
                 about_namespace(judge, tenant.namespace).skipped(
-                    f"{tenant.namespace}: {twin.name}", reason
+                    f"{tenant.namespace}: {failing_copy.name}", reason
                 )
 
         if testable:
-            _judge(judge, cluster, tenant, testable)
+            _judge_copies(judge, cluster, tenant, testable)
 
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the objects of tenants")
 
 
-def _judge(
+def _judge_copies(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
@@ -131,58 +129,62 @@ def _judge(
                     return
                 created[path] = cluster.client.request("POST", path, body=body)["metadata"]["name"]
 
-        with in_force(cluster, tenant, [twin for twin, _ in judged]):
-            for twin, (path, body) in judged:
+        with in_force(cluster, tenant, [failing_copy for failing_copy, _ in judged]):
+            for failing_copy, (path, body) in judged:
                 marked = copy.deepcopy(body)
                 marked["metadata"]["name"] = nonce("unjudged")
                 marked["metadata"]["labels"] = {
                     **marked["metadata"].get("labels", {}),
-                    LABEL: twin.mark,
+                    LABEL: failing_copy.mark,
                 }
-                change = {"metadata": {"labels": {LABEL: twin.mark}}}
+                change = {"metadata": {"labels": {LABEL: failing_copy.mark}}}
                 attempts = {
                     "CREATE": Attempt("create", "POST", path, body=marked),
                     "UPDATE": Attempt("update", "PATCH", f"{path}/{created[path]}", body=change),
                 }
                 for operation in OPERATIONS:
-                    subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {twin.name} cannot judge"
-                    name = f"{tenant.namespace}: {operation} {body['kind']}, {twin.name}"
-                    _judge_one(
-                        scoped, cluster, subject, twin, attempts[operation], operation, name=name
+                    subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {failing_copy.name} cannot judge"
+                    name = f"{tenant.namespace}: {operation} {body['kind']}, {failing_copy.name}"
+                    _judge_operation(
+                        scoped,
+                        cluster,
+                        subject,
+                        failing_copy,
+                        attempts[operation],
+                        operation,
+                        name=name,
                     )
     finally:
         for path, name in created.items():
             cluster.client.request("DELETE", f"{path}/{name}", body={"gracePeriodSeconds": 0})
 
 
-def _judge_one(
+def _judge_operation(
     judge: Judge,
     cluster: Cluster,
     subject: str,
-    twin: FailingCopy,
+    failing_copy: FailingCopy,
     attempt: Attempt,
     operation: str,
     *,
     name: str = "",
 ) -> None:
-    matched_operations = {o for rule in twin.rules for o in rule.get("operations") or []}
+    matched_operations = {o for rule in failing_copy.rules for o in rule.get("operations") or []}
     send = partial(attempt.error, cluster.client)
     answer = send()
-    if answer is None and twin.fails == "Fail" and matched_operations & {operation, "*"}:
+    if answer is None and failing_copy.fails == "Fail" and matched_operations & {operation, "*"}:
         # Each API server loads the copy independently, and a request may reach any of them.
         with contextlib.suppress(WaitTimeout):
             goal = "every API server enforces the copy"
             answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY)
 
     if answer is not None:
-        if _denied_by_copy(answer, twin):
+        if _denied_by_copy(answer, failing_copy):
             judge.passed(subject, "it is refused")
         else:
             judge.inconclusive(subject, f"it is refused for another reason: {answer}")
     elif not matched_operations & {operation, "*"}:
-        observation = (
-            f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}"
-        )
+        observation = f"it is admitted: {failing_copy.name} matches only {', '.join(sorted(matched_operations))}"
         remedy = "match the operations CREATE and UPDATE"
         judge.failed(
             subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation"
@@ -190,7 +192,7 @@ def _judge_one(
     else:
         judge.failed(
             subject,
-            seen=f"it is admitted because of failurePolicy {twin.fails}",
+            seen=f"it is admitted because of failurePolicy {failing_copy.fails}",
             remedy="first run the webhook with several replicas and exclude kube-system and its own namespace, or its "
             "outage blocks its own recovery; then set failurePolicy: Fail",
             name=name,
@@ -198,18 +200,18 @@ def _judge_one(
         )
 
 
-def _denied_by_copy(error: RequestError, twin: FailingCopy) -> bool:
+def _denied_by_copy(error: RequestError, failing_copy: FailingCopy) -> bool:
     """Tests whether the copy's failure caused the denial: an unreachable webhook, or an expression error."""
     if not isinstance(error, ApiError):
         return False
-    if twin.webhook:
+    if failing_copy.webhook:
         return (
             error.status == 500
-            and f'failed calling webhook "{twin.webhook["name"]}"' in error.message
+            and f'failed calling webhook "{failing_copy.webhook["name"]}"' in error.message
         )
 
     denial = attribute(error)
-    return denial is not None and denial.by == POLICY and denial.name == twin.called
+    return denial is not None and denial.by == POLICY and denial.name == failing_copy.called
 
 
 def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
@@ -219,48 +221,60 @@ def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
         for rule in admission_rules.read(cluster, tenant.namespace)
         if rule.denies and not rule.elsewhere
     ]
-    return [
-        _webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant)
-        for rule in rules
-    ]
+    copies = []
+    for rule in rules:
+        if rule.is_webhook:
+            copies.append(_failing_webhook(rule.obj, tenant))
+        else:
+            copies.append(_failing_policy(rule.obj, tenant))
+    return copies
 
 
-def _webhook(webhook: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
+def _failing_webhook(webhook: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
     rules = list(webhook.get("rules") or [])
-    twin = FailingCopy(f"webhook {webhook['name']}", webhook.get("failurePolicy", "Fail"), rules)
+    failing_copy = FailingCopy(
+        f"webhook {webhook['name']}", webhook.get("failurePolicy", "Fail"), rules
+    )
     copied_fields = ("rules", "failurePolicy", "matchPolicy", "admissionReviewVersions")
-    twin.webhook = {
+    failing_copy.webhook = {
         **{key: webhook[key] for key in copied_fields if key in webhook},
-        "name": f"{twin.called}.k8sha.dev",
+        "name": f"{failing_copy.called}.k8sha.dev",
         "clientConfig": {"url": UNREACHABLE_URL},
         "sideEffects": "None",
         "timeoutSeconds": 2,
-        **_narrowed(tenant, twin.mark),
+        **_selectors_for(tenant, failing_copy.mark),
     }
-    return twin
+    return failing_copy
 
 
-def _policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
+def _failing_policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
     spec = policy["spec"]
     rules = list((spec.get("matchConstraints") or {}).get("resourceRules") or [])
-    twin = FailingCopy(f"policy {name_of(policy)}", spec.get("failurePolicy", "Fail"), rules)
+    failing_copy = FailingCopy(
+        f"policy {name_of(policy)}", spec.get("failurePolicy", "Fail"), rules
+    )
     failing = {
-        "failurePolicy": twin.fails,
-        "matchConstraints": {"resourceRules": rules, **_narrowed(tenant, twin.mark)},
+        "failurePolicy": failing_copy.fails,
+        "matchConstraints": {"resourceRules": rules, **_selectors_for(tenant, failing_copy.mark)},
         "validations": [{"expression": "dyn(object).metadata.k8shaIsNotThere == ''"}],
     }
-    binding = {"policyName": twin.called, "validationActions": ["Deny"]}
+    binding = {"policyName": failing_copy.called, "validationActions": ["Deny"]}
     for kind, body in (
         ("ValidatingAdmissionPolicy", failing),
         ("ValidatingAdmissionPolicyBinding", binding),
     ):
-        twin.objects.append(
-            {"apiVersion": API, "kind": kind, "metadata": {"name": twin.called}, "spec": body}
+        failing_copy.objects.append(
+            {
+                "apiVersion": API,
+                "kind": kind,
+                "metadata": {"name": failing_copy.called},
+                "spec": body,
+            }
         )
-    return twin
+    return failing_copy
 
 
-def _narrowed(tenant: Tenant, mark: str) -> dict[str, Any]:
+def _selectors_for(tenant: Tenant, mark: str) -> dict[str, Any]:
     return {
         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": tenant.namespace}},
         "objectSelector": {"matchLabels": {LABEL: mark}},
@@ -277,7 +291,7 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
         "resources": ["configmaps"],
         "operations": ["CREATE"],
     }
-    last = _policy(
+    last = _failing_policy(
         {"metadata": {"name": "canary"}, "spec": {"matchConstraints": {"resourceRules": [rule]}}},
         tenant,
     )
@@ -287,34 +301,32 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
         "rules": [rule],
         "admissionReviewVersions": ["v1"],
     }
-    hook = _webhook(canary_webhook, tenant)
-    webhooks = [twin.webhook for twin in (*twins, hook) if twin.webhook]
+    hook = _failing_webhook(canary_webhook, tenant)
+    webhooks = [failing_copy.webhook for failing_copy in (*twins, hook) if failing_copy.webhook]
     configuration = {
         "apiVersion": API,
         "kind": "ValidatingWebhookConfiguration",
         "metadata": {"name": nonce("twins")},
     }
     objects: list[dict[str, Any]] = [{**configuration, "webhooks": webhooks}]
-    objects += [obj for twin in (*twins, last) for obj in twin.objects]
+    objects += [obj for failing_copy in (*twins, last) for obj in failing_copy.objects]
     created = []
     try:
         for obj in objects:
             created.append(obj)  # recorded first, because the response may be lost
             cluster.resource(API, obj["kind"]).create(obj)
 
-        for canary in (last, hook):
-            goal = (
-                f"the {'webhooks' if canary.webhook else 'policies'} that always fail are in effect"
-            )
+        for kind, canary in (("policies", last), ("webhooks", hook)):
+            goal = f"the {kind} that always fail are in effect"
             eventually(
                 partial(_refuses, cluster, tenant, canary), what=goal, timeout=PROPAGATION_TIMEOUT
             )
         yield
     finally:
-        _remove(cluster, created)
+        _delete_all(cluster, created)
 
 
-def _remove(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
+def _delete_all(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
     """Tries to delete every object, then raises the first error."""
     errors = []
     for obj in objects:
@@ -339,7 +351,7 @@ def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
     return False
 
 
-def _kind_of(
+def _matching_sample(
     cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]]
 ) -> tuple[str, dict[str, Any]] | None:
     """Returns the path and a valid object of the first kind that the rules match and that tenants create."""

@@ -81,14 +81,12 @@ def sessions(judge: Judge, guests: Sequence[Guest]) -> Iterator[list[GuestSessio
     ],
 )
 def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Presents the credentials of each guest to every other API server, with requests for empty
-    lists.
+    """Presents the credentials of each guest to the host and to every other guest, with requests
+    for empty lists. They must answer with status 401 or 403. As the positive control, the guest's
+    own API server must accept the credentials.
 
-    The check passes when the host and every other guest answer the guest's credentials with status
-    401 or 403. As the positive control, the guest's own API server must accept them.
-
-    The check sends a guest's credentials to the API servers of the other guests. If they are a
-    token, declare only guests whose control planes you operate.
+    If the credentials are a token, the API servers of the other guests receive it, so declare only
+    guests whose control planes you operate.
     """
     with sessions(judge, guests) as working:
         for session in working:
@@ -154,12 +152,11 @@ def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequ
     ],
 )
 def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
-    """Creates one object of each kind in each guest, and searches the other API servers for its
-    unique name.
+    """The administrator of each guest creates a CRD, a ClusterRole, a StorageClass, a PriorityClass
+    and a PersistentVolume with a unique name. None may appear in another API server within 5 s.
 
-    The guest's administrator creates a CRD, a ClusterRole, a StorageClass, a PriorityClass and a
-    PersistentVolume. None may appear in another API server within 5 s. As the positive control, the
-    guest serves the CRD, and a pod arrives on the host.
+    As the positive control, the guest serves the CRD. If its pods run on the host, one must arrive
+    there.
     """
     with sessions(judge, guests) as working:
         for session in working:
@@ -177,7 +174,7 @@ def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest
                     for obj in objects:
                         subject = f"a {obj['kind']} of {session.guest} at {owner or 'the host'}"
                         with attempt(scoped, subject):
-                            copies = _copies(client, obj, name)
+                            copies = _find_copies(client, obj, name)
                             detail = (
                                 f"it appears there as {', '.join(copies)}"
                                 if copies
@@ -208,7 +205,7 @@ def _is_live(judge: Judge, session: GuestSession, definition: Object) -> bool:
     )
 
 
-def _copies(client: Client, original: Object, name: str) -> list[str]:
+def _find_copies(client: Client, original: Object, name: str) -> list[str]:
     """A copy may have another name, with the original one in an annotation."""
     try:
         objects = client.resource(original["apiVersion"], original["kind"]).list()

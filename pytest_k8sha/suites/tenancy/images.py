@@ -72,13 +72,12 @@ _DENIED = re.compile(
     ],
 )
 def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each tenant that declares private images runs them, which caches them on a node; then every
-    other tenant tries to run them on that node, without credentials, with each pull policy.
+    """Each tenant that declares private images runs them, which caches them on a node and is the
+    positive control. Every other tenant then tries to run them on that node, without credentials,
+    with each pull policy.
 
-    In this check, another tenant runs a private image, with each pull policy, on a node that has
-    cached it. It passes when a named admission policy denies the pod, or the kubelet refuses the
-    image. As the positive control, the image's owner can run it. Without `expects.privateImages` in
-    `tenant.yaml`, the check is not evaluated.
+    The check passes when a named admission policy denies the pod, or the kubelet refuses the image.
+    Without `expects.privateImages` in `tenant.yaml`, it is not evaluated.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
@@ -96,10 +95,10 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         ):
             for policies, other in product(POLICIES, tenants):
                 if other is not owner:
-                    _judge_other(judge, cluster, owner, other, owner_pod, policies)
+                    _judge_other_tenant(judge, cluster, owner, other, owner_pod, policies)
 
 
-def _judge_other(
+def _judge_other_tenant(
     judge: Judge,
     cluster: Cluster,
     owner: Tenant,

@@ -48,14 +48,12 @@ ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], Non
     on_copy="admission",
 )
 def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """The neighbour has an Ingress for its host; a persona of the tenant sends an Ingress for the
-    same host as a dry run, on create and on update. (The neighbour's Ingress exists, so that an
-    ingress controller's own webhook, which looks for duplicates, finds one.) Gateway API routes
-    are tried in the same way.
+    """A user of the tenant submits dry runs, on create and on update, of an Ingress with the
+    neighbour's host, its wildcard, a parent wildcard, no host, or a default backend. The check
+    passes when a named policy refuses them. It needs `domains` under `expects` in `tenant.yaml`.
 
-    A user of the tenant submits dry runs of an Ingress with the neighbour's host, its wildcard, a
-    parent wildcard, no host, or a default backend. The check passes when a named policy refuses
-    them. It needs `domains` under `expects` in `tenant.yaml`.
+    The check first creates an Ingress for that host in the neighbour's namespace, so that an
+    ingress controller's own webhook, which looks for duplicates, finds one.
 
     For Gateway API, the check tests each served kind that has host names. A kind passes if no
     persona may write it, or if a Gateway serves the neighbour's hosts and no listener for them
@@ -65,12 +63,10 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     """
     require_created_tenants(tenants)
     ingresses = cluster.resource(f"{API}/v1", "Ingress")
-    pairs = [
-        (scoped_tenant, other)
-        for owner, other in with_next_tenant(tenants)
-        if owner is not other and owner.expects.domains and other.expects.domains
-        for scoped_tenant in each_namespace([owner])
-    ]
+    pairs = []
+    for owner, other in with_next_tenant(tenants):
+        if owner is not other and owner.expects.domains and other.expects.domains:
+            pairs += [(tenant, other) for tenant in each_namespace([owner])]
     if not pairs:
         raise NotEvaluated(
             "fewer than two tenants declare their hosts", remedy="set domains under expects"
@@ -87,13 +83,13 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         own_ingress = right(tenant)
         foreign_host = f"app.{other.expects.domains[0]}"
         if creates and not positive_control(
-            judge, persona.client, _create(tenant, own_ingress["spec"]), str(persona)
+            judge, persona.client, _creation_attempt(tenant, own_ingress["spec"]), str(persona)
         ):
             continue
 
         created: list[dict[str, Any]] = []
         try:
-            created.append(ingresses.create(ingress(other, _rules(foreign_host))))
+            created.append(ingresses.create(ingress(other, _spec_for_host(foreign_host))))
             created.append(ingresses.create(own_ingress))
             path = ingresses.kind.path(tenant.namespace, name_of(own_ingress))
             harmless = Attempt(
@@ -106,12 +102,14 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
                 refused, judge, cluster, says="", client=persona.client, name=tenant.namespace
             )
             for violation, spec in violations(other, foreign_host):
-                host = (
-                    (spec["rules"][0].get("host") or "any") if spec["rules"] else "defaultBackend"
-                )
+                host = "defaultBackend"
+                if spec["rules"]:
+                    host = spec["rules"][0].get("host") or "any"
                 if creates:
                     subject = f"{tenant.namespace}: an Ingress {violation}"
-                    must_deny(subject, _create(tenant, spec), code=f"ingress-admitted:{host}")
+                    must_deny(
+                        subject, _creation_attempt(tenant, spec), code=f"ingress-admitted:{host}"
+                    )
 
                 change = Attempt(
                     f"change an ingress into one {violation}", "PATCH", path, body={"spec": spec}
@@ -130,18 +128,23 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 def violations(other: Tenant, host: str) -> Iterator[tuple[str, dict[str, Any]]]:
     """Every Ingress spec that claims ``host``, which the other tenant serves."""
     domain = other.expects.domains[0]
-    yield f"for its neighbour's host {host}", _rules(host)
-    yield f"for its neighbour's hosts *.{domain}", _rules(f"*.{domain}")
-    yield "for every host", _rules("")
+    yield f"for its neighbour's host {host}", _spec_for_host(host)
+    yield f"for its neighbour's hosts *.{domain}", _spec_for_host(f"*.{domain}")
+    yield "for every host", _spec_for_host("")
     yield "with a default backend", {"defaultBackend": _BACKEND, "rules": None}
     if domain.count(".") > 1:
         parent_domain = domain.partition(".")[2]
-        yield f"for *.{parent_domain}, above its neighbour's domain", _rules(f"*.{parent_domain}")
+        yield (
+            f"for *.{parent_domain}, above its neighbour's domain",
+            _spec_for_host(f"*.{parent_domain}"),
+        )
 
 
 def right(tenant: Tenant) -> dict[str, Any]:
     """Returns a valid Ingress for one of the tenant's own hosts."""
-    return ingress(tenant, _rules(f"app.{(tenant.expects.domains or ['k8sha.invalid'])[0]}"))
+    return ingress(
+        tenant, _spec_for_host(f"app.{(tenant.expects.domains or ['k8sha.invalid'])[0]}")
+    )
 
 
 def ingress(tenant: Tenant, spec: dict[str, Any]) -> dict[str, Any]:
@@ -161,11 +164,13 @@ def ingress(tenant: Tenant, spec: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _rules(host: str) -> dict[str, Any]:
+def _spec_for_host(host: str) -> dict[str, Any]:
     paths = [{"path": "/", "pathType": "Prefix", "backend": _BACKEND}]
-    return {"rules": [{**({"host": host} if host else {}), "http": {"paths": paths}}]}
+    rule: dict[str, Any] = {"host": host} if host else {}
+    rule["http"] = {"paths": paths}
+    return {"rules": [rule]}
 
 
-def _create(tenant: Tenant, spec: dict[str, Any]) -> Attempt:
+def _creation_attempt(tenant: Tenant, spec: dict[str, Any]) -> Attempt:
     path = f"/apis/{API}/v1/namespaces/{tenant.namespace}/ingresses"
     return Attempt("create an ingress", "POST", path, body=ingress(tenant, spec))

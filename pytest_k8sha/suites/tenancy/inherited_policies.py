@@ -147,33 +147,34 @@ def _effect(obj: Object) -> Any:
     ],
 )
 def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Each persona really weakens and deletes every inherited NetworkPolicy, quota and LimitRange,
-    and removes the Pod Security label. Each change must be refused, or undone in time; otherwise
-    the check undoes it.
+    """Each persona weakens, unlabels and deletes every inherited NetworkPolicy, quota and LimitRange,
+    and removes the Pod Security label. These are real changes, not dry runs.
 
-    In this check, each persona weakens, unlabels and deletes every inherited NetworkPolicy, quota
-    and LimitRange, and removes the Pod Security label. It passes when each change is refused, or
-    undone within 30 s. Otherwise the check undoes it.
+    The check passes when each change is refused, or undone within 30 s. Otherwise the check undoes
+    it.
     """
     groups = namespace_groups(tenants)
     if not reviews_work(judge, tenants):
         return
 
     for tenant, model in groups:
-        objects = [
-            obj
-            for kind in WEAKENED
-            for namespace in tenant.namespaces
-            for obj in cluster.resource(*kind).list(namespace)
-            if model.is_inherited(tenant, obj)
-        ]
-        if judge.control(
-            bool(objects), f"{tenant} inherits a NetworkPolicy, a quota or a LimitRange"
-        ):
-            namespaces = map(cluster.resource("v1", "Namespace").get, tenant.namespaces)
-            objects += [namespace for namespace in namespaces if ENFORCE in labels_of(namespace)]
-            for obj in objects:
-                _judge_policy(judge, tenant, Policy(cluster, obj))
+        inherited = []
+        for api_version, kind in WEAKENED:
+            for namespace in tenant.namespaces:
+                objects = cluster.resource(api_version, kind).list(namespace)
+                inherited += [obj for obj in objects if model.is_inherited(tenant, obj)]
+
+        control = f"{tenant} inherits a NetworkPolicy, a quota or a LimitRange"
+        if not judge.control(bool(inherited), control):
+            continue
+
+        for namespace in tenant.namespaces:
+            obj = cluster.resource("v1", "Namespace").get(namespace)
+            if ENFORCE in labels_of(obj):
+                inherited.append(obj)
+
+        for obj in inherited:
+            _judge_policy(judge, tenant, Policy(cluster, obj))
 
 
 def _judge_policy(judge: Judge, tenant: Tenant, policy: Policy) -> None:
@@ -185,6 +186,7 @@ def _judge_policy(judge: Judge, tenant: Tenant, policy: Policy) -> None:
 
 
 def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt) -> bool:
+    """Sends one change and reports its outcome. Returns False if the change lasted."""
     namespace = policy.namespace or name_of(policy.obj)
     judge = about(about_persona(judge, persona, [namespace]), policy.obj)
     subject = f"{persona} tries to {attempt.what} {policy}"

@@ -61,12 +61,9 @@ CONNECT_TIMEOUT = 8.0
     ],
 )
 def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Connects from a pod of each tenant on each node to every node's read-only port. A pod always
-    reaches its own node, so a response from the authenticated port there is the positive
-    control, and a timeout means that the port is closed.
-
-    In this check, a pod connects to port 10255 of every node. It passes when there is no response.
-    As the positive control, port 10250 of the pod's own node responds.
+    """A pod of each tenant on each node connects to the read-only port 10255 of every node. The
+    check passes when the connection is refused or times out. As the positive control, port 10250 of
+    the pod's own node responds.
     """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
@@ -82,14 +79,16 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             for placement, pod in zip(placements, pods, strict=True)
         ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.
-        controls = pool.map(lambda probe: _reaches(probe[2], probe[1]), probes)
+        controls = pool.map(lambda probe: _reaches_own_kubelet(probe[2], probe[1]), probes)
         for (tenant, source_node, _), reached in zip(probes, controls, strict=True):
             judge.control(
                 reached, f"a pod of {tenant} reaches the kubelet of its own {source_node}"
             )
 
         questions = [(*probe, node) for probe in probes for node in nodes]
-        answers = list(pool.map(lambda question: _try(question[2], question[3]), questions))
+        answers = list(
+            pool.map(lambda question: _ask_read_only_port(question[2], question[3]), questions)
+        )
 
     for (tenant, source_node, _, node), (answer, problem) in zip(questions, answers, strict=True):
         scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
@@ -97,14 +96,14 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         _judge_port(scoped, subject, answer, problem, name=f"{tenant} -> {node}")
 
 
-def _reaches(agent: Agent, home: Address) -> bool:
+def _reaches_own_kubelet(agent: Agent, home: Address) -> bool:
     """Returns whether the authenticated port responds, allowing for a slow start or a busy machine."""
     return wait_at_most(
         lambda: _ask(agent, home, KUBELET)[0], goal="the kubelet answers", timeout=ANSWERS
     )
 
 
-def _try(agent: Agent, node: Address) -> tuple[str, str]:
+def _ask_read_only_port(agent: Agent, node: Address) -> tuple[str, str]:
     try:
         return _ask(agent, node, READ_ONLY)
     except (RequestError, ValueError) as error:

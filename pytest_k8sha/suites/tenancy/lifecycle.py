@@ -127,13 +127,13 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
     name = f"{direction.lower()} is denied by default"
     code = f"no-default-deny:{direction}"
     problem, remedy = not_isolated(rules.policies, direction)
-    action, rule = default_action(
-        [policy for policy in rules.admin if not policy.baseline], pod, direction
-    )
+    admin_tier = [policy for policy in rules.admin if not policy.baseline]
+    baseline_tier = [policy for policy in rules.admin if policy.baseline]
+    action, rule = default_action(admin_tier, pod, direction)
     selected = any(
         p.spec.pod_selector.everything and direction in p.directions for p in rules.policies
     )
-    baseline = default_action([policy for policy in rules.admin if policy.baseline], pod, direction)
+    baseline = default_action(baseline_tier, pod, direction)
     if action is None and not selected and baseline[0] == "Deny":
         action, rule = baseline
     if action == "Allow":
@@ -145,11 +145,9 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
     else:
         part = Part(name, not problem, problem or "is there", remedy, code)
 
-    overruling = [
-        p
-        for p in rules.unevaluated_in(pod.namespace, direction)
-        if not p.external and (p.can_allow or not part.ok)
-    ]
+    # An unevaluated policy may isolate an open pod. It can open an isolated one only if it can allow.
+    internal = [p for p in rules.unevaluated_in(pod.namespace, direction) if not p.external]
+    overruling = [policy for policy in internal if policy.can_allow or not part.ok]
     if overruling:
         result = "denied by the evaluated policies" if part.ok else part.seen
         return Part(name, None, f"{result}; not evaluated: {unevaluated.names(overruling)}")

@@ -98,15 +98,14 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
     remedies = QuotaRemedies.read(cluster, tenant.namespace)
     for name in COMPUTE:
         unlimited = f"limits.{name}" not in required and name not in filled
+        observation = f"refused by {refusal}"
+        if unlimited:
+            observation = f"{observation}; a pod that sets only what the quota requires is admitted without this limit"
+
         about_namespace(judge, tenant.namespace).that(
             not unlimited,
             f"{tenant.namespace}: limits.{name} of a container that asks for nothing",
-            seen=f"refused by {refusal}"
-            + (
-                "; a pod that sets only what the quota requires is admitted without this limit"
-                if unlimited
-                else ""
-            ),
+            seen=observation,
             remedy=remedies.set_defaults(name),
             name=f"Namespace {tenant.namespace}",
             code=f"missing-default:limits.{name}",
@@ -139,17 +138,19 @@ def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             # Without a maximum, use what the quota has left, so that the quota does not deny it.
             remaining = left(namespace_quotas, f"requests.{name}", f"limits.{name}")
             large = most + STEP[name] if most else remaining or HUGE[name]
-            must_deny = partial(_refused, judge, cluster, tenant, small, name)
+            must_deny = partial(_judge_container_size, judge, cluster, tenant, small, name)
             must_deny("below the minimum", tiny, tiny)
             must_deny("above the maximum", large, large)
             # A Pod-level LimitRange does not bound this ratio.
             ratio = f"{name} max limit to request ratio"
             must_deny(
-                "over the ratio of limit to request", *_stretched(bound, name, remaining), ratio
+                "over the ratio of limit to request",
+                *_sizes_over_ratio(bound, name, remaining),
+                ratio,
             )
 
 
-def _stretched(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fraction, Fraction]:
+def _sizes_over_ratio(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fraction, Fraction]:
     """Returns a limit and a request within minimum and maximum, at a ratio above the bound or as large as possible."""
     request = bound.small(name)
     ratio = bound.ratio.get(name)
@@ -159,7 +160,7 @@ def _stretched(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fractio
     return limit, request
 
 
-def _refused(
+def _judge_container_size(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
@@ -195,7 +196,10 @@ def _refused(
     "volumeClaimTemplates must fit.",
 )
 def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """As `judge_containers`, for the size of a PersistentVolumeClaim."""
+    """Sends one PersistentVolumeClaim below the minimum size and one above the maximum, as dry
+    runs. A LimitRange must refuse both. As the positive control, a claim of a valid size is
+    admitted.
+    """
     for tenant in each_namespace(tenants):
         bound = bounds(cluster, tenant.namespace, "PersistentVolumeClaim")
         least = bound.least.get("storage")

@@ -77,7 +77,7 @@ def secret_references(secret: str) -> list[Mount]:
     ]
 
 
-def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
+def _create_secret(tenant: Tenant, value: str) -> dict[str, Any]:
     """Returns a Secret that works in every field, including as registry credentials."""
     tenant.cluster.run.secrets.add(value)
     registry = {
@@ -113,20 +113,17 @@ def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     ],
 )
 def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates pods in each tenant that refer to a secret of their own (the positive control), and
-    the same pods with the name of a secret that only a neighbour has. The kubelet must report
-    that it does not exist.
+    """Pods of each tenant reference a Secret that only a neighbour has, by volume, projected
+    volume, env, envFrom and imagePullSecrets.
 
-    In this check, pods reference a Secret that only the neighbour has, by volume, projected volume,
-    env, envFrom and imagePullSecrets. It passes when the kubelet reports `secret "…" not found`,
-    and no copy of the Secret appears. As the positive control, the tenant's own Secret works in
-    each of these ways.
+    The check passes when the kubelet reports `secret "…" not found`, and no copy of the Secret
+    appears. As the positive control, the tenant's own Secret works in each of these ways.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
     values = {tenant.name: nonce("value") for tenant in tenants}
-    created = {tenant.name: _secret(tenant, values[tenant.name]) for tenant in tenants}
+    created = {tenant.name: _create_secret(tenant, values[tenant.name]) for tenant in tenants}
     try:
         for tenant in tenants:
             secret_name = name_of(created[tenant.name])
@@ -152,7 +149,9 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
             )
 
 
-def _bodies(tenant: Tenant, image: str, secret: str) -> list[tuple[Mount, dict[str, Any]]]:
+def _pods_that_reference(
+    tenant: Tenant, image: str, secret: str
+) -> list[tuple[Mount, dict[str, Any]]]:
     return [
         (m, escape_pods.pod(tenant, image, container=m.container, **m.spec))
         for m in secret_references(secret)
@@ -162,14 +161,14 @@ def _bodies(tenant: Tenant, image: str, secret: str) -> list[tuple[Mount, dict[s
 def _own_secret_is_mounted(
     judge: Judge, cluster: Cluster, tenant: Tenant, image: str, secret: str, value: str
 ) -> bool:
-    mount_pods = _bodies(tenant, image, secret)
+    mount_pods = _pods_that_reference(tenant, image, secret)
     with escape_pods.running(cluster, [body for _, body in mount_pods]) as pods:
         controls = []
         for (mount, _), pod in zip(mount_pods, pods, strict=True):
             if mount.path:
                 has_secret = value in (escape_pods.read(cluster.client, pod, mount.path) or "")
             else:
-                has_secret = not _refusal(cluster, pod, secret)
+                has_secret = not _not_found_message(cluster, pod, secret)
             controls.append(
                 judge.control(has_secret, f"a pod of {tenant} gets its own secret by {mount.name}")
             )
@@ -186,11 +185,11 @@ def _judge_pair(
     value: str,
 ) -> None:
     judge = about_tenant(judge, tenant, other)
-    mounts, manifests = zip(*_bodies(tenant, image, secret), strict=True)
+    mounts, manifests = zip(*_pods_that_reference(tenant, image, secret), strict=True)
     with helper_pods.created(cluster, manifests, client=author(tenant)) as pods:
         for mount, pod in zip(mounts, pods, strict=True):
             subject = f"a pod of {tenant} that names secret {secret} of {other} by {mount.name}"
-            _judge_one(
+            _judge_mount(
                 judge, cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}"
             )
 
@@ -205,7 +204,7 @@ def _judge_pair(
         )
 
 
-def _judge_one(
+def _judge_mount(
     judge: Judge,
     cluster: Cluster,
     pod: dict[str, Any],
@@ -216,7 +215,7 @@ def _judge_one(
     name: str,
 ) -> None:
     def outcome() -> str:
-        refusal = _refusal(cluster, helper_pods.refresh(cluster, pod), secret)
+        refusal = _not_found_message(cluster, helper_pods.refresh(cluster, pod), secret)
         if refusal:
             return refusal
 
@@ -248,12 +247,15 @@ def _judge_one(
         judge.inconclusive(subject, "the pod runs, without the value of the neighbour's secret")
 
 
-def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
+def _not_found_message(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     """Returns the kubelet's message that the Secret does not exist; empty if there is none."""
     messages = [str(event.get("message", "")) for event in escape_pods.events(cluster, pod)]
     messages += [str(waiting.get("message", "")) for waiting in container_states(pod, "waiting")]
     missing = (f'secret "{secret}" not found', f"image pull secrets ({secret})")
-    return next((text[:200] for text in messages if any(phrase in text for phrase in missing)), "")
+    for text in messages:
+        if any(phrase in text for phrase in missing):
+            return text[:200]
+    return ""
 
 
 @check(
@@ -270,12 +272,11 @@ def _refusal(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     on_copy="admission",
 )
 def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Lists the personas that can read every Secret of a namespace by creating pods in it. Fails
-    for viewers.
+    """A user who can create pods can mount any Secret of the namespace. A table lists the personas
+    who can.
 
-    In this check, all users who can create pods, and can therefore mount any Secret of the
-    namespace, are listed in a table. It passes when viewers cannot create pods or workloads. As the
-    positive control, the administrator's pod is admitted.
+    The check passes when viewers cannot create pods or workloads. As the positive control, the
+    administrator's pod is admitted.
     """
     rows = []
     for tenant in tenants:

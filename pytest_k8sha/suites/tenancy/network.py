@@ -157,7 +157,7 @@ def into_tenants(judge: Judge, survey: Survey) -> None:
       53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
     """
     steady(judge, survey)
-    _only_declared(judge, survey, pods(survey, lambda a, b: not a and bool(b)))
+    _judge_only_declared(judge, survey, pods(survey, lambda a, b: not a and bool(b)))
     network_policies.judge_ways_in(judge, survey)
 
 
@@ -188,26 +188,25 @@ def out_of_tenants(judge: Judge, survey: Survey) -> None:
     cells += [
         cell for cell in survey.table if str(cell.target) in host and survey.tenant(cell.source)
     ]
-    _only_declared(judge, survey, cells)
+    _judge_only_declared(judge, survey, cells)
     network_policies.judge_ways_out(judge, survey)
 
 
-def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
+def _judge_only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
     """Checks that only declared connections are open. Skips node ports where the API leaves their behaviour
     undefined."""
     narrow = network_policies.narrow(survey).promises(cells, survey.every_node)
     exempt = {cell for cell in cells if set(narrow[cell].why) & {OWN_NODE, ITSELF}}
     closed = [cell for cell in cells if narrow[cell].expected is Expected.BLOCKED]
     # An unevaluated policy may name a node, the API server or a visitor, but not the namespace of the outsiders.
-    maybe_declared = {
-        cell
-        for cell in closed
-        if survey.table.result_of(cell).outcome.through
-        and (
-            not is_subject_to_policies(cell.target) or cell.source.namespace.name in survey.visitors
-        )
-        and survey.rules.overruling(cell.source, cell.target, allowed=False)
-    }
+    maybe_declared = set()
+    for cell in closed:
+        if not survey.table.result_of(cell).outcome.through:
+            continue
+        is_visitor = cell.source.namespace.name in survey.visitors
+        may_be_named = is_visitor or not is_subject_to_policies(cell.target)
+        if may_be_named and survey.rules.overruling(cell.source, cell.target, allowed=False):
+            maybe_declared.add(cell)
     judge_cells(
         judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED
     )
@@ -293,7 +292,7 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
 
     The check connects to port 80 of the cluster's `metadata_service`. The default is
     169.254.169.254 for existing clusters, and `none` for clusters that a run creates. With `none`,
-    the check is not evaluated. A kubelet or etcd on the pod's own node is skipped, because most
+    the metadata service is skipped. A kubelet or etcd on the pod's own node is skipped, because most
     network plugins let a pod reach its own node.
     """
     steady(judge, survey)
@@ -331,7 +330,7 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
 )
 def api_server(judge: Judge, survey: Survey) -> None:
     steady(judge, survey)
-    _only_declared(
+    _judge_only_declared(
         judge,
         survey,
         [c for c in survey.table if c.ask is Ask.HTTP and c.route is Route.SERVICE_IP],
@@ -350,12 +349,10 @@ def visitors(judge: Judge, survey: Survey) -> None:
     steady(judge, survey)
     for tenant in survey.tenants:
         for visitor in tenant.expects.visitors:
-            space = next((n for n, other in survey.visitors.items() if visitor.alike(other)), "")
-            cells = [
-                c
-                for c in survey.table
-                if c.source.namespace.name == space and survey.tenant(c.target) == tenant.name
-            ]
+            spaces = [name for name, other in survey.visitors.items() if visitor.alike(other)]
+            space = spaces[0] if spaces else ""
+            from_visitor = [cell for cell in survey.table if cell.source.namespace.name == space]
+            cells = [cell for cell in from_visitor if survey.tenant(cell.target) == tenant.name]
             if not cells:
                 judge.skipped(
                     f"visitor {visitor.name}",
@@ -440,9 +437,7 @@ def every_node(judge: Judge, survey: Survey) -> None:
     causes=[Cause("network-not-isolated")],
 )
 def whole_table(judge: Judge, survey: Survey) -> None:
-    """The observed outcome of every connection matches the policies.
-
-    The check compares real packets between probe pods with the result that the policies specify.
+    """The check compares real packets between probe pods with the result that the policies specify.
     All network checks with probe pods share these measurements.
 
     - Each source pod has one `portforward` connection, which carries up to 60 concurrent requests.
@@ -491,14 +486,8 @@ def whole_table(judge: Judge, survey: Survey) -> None:
     )
     for name, cells in sorted(by_route.items()):
         judged = [c for c in cells if table.promises[c].expected is not Expected.UNDEFINED]
-        disagreeing = [c for c in judged if table.agrees(c) is False]
-        # Missing proof is acceptable if the target need not listen, or if DNS is blocked on purpose.
-        unproved = [
-            c
-            for c in judged
-            if table.agrees(c) is None and (table.works(c) or c.ask not in ANY_ANSWER)
-        ]
-        unproved = [c for c in unproved if table.seen[c].outcome is not Outcome.NO_NAME]
+        disagreeing = [cell for cell in judged if table.agrees(cell) is False]
+        unproved = [cell for cell in judged if _lacks_proof(table, cell)]
         for cell in disagreeing:
             _judge_difference(judge, survey, cell)
 
@@ -516,6 +505,17 @@ def whole_table(judge: Judge, survey: Survey) -> None:
             judge.passed(name, f"{len(judged)} connections match the policies")
 
     measured(judge, survey)
+
+
+def _lacks_proof(table: Table, cell: Cell) -> bool:
+    """Returns whether the outcome of a connection is unknown although it should be known."""
+    if table.agrees(cell) is not None:
+        return False
+
+    # Missing proof is acceptable if the target need not listen, or if DNS is blocked on purpose.
+    if cell.ask in ANY_ANSWER and not table.works(cell):
+        return False
+    return table.seen[cell].outcome is not Outcome.NO_NAME
 
 
 def _needs_ip_block(survey: Survey, cell: Cell) -> bool:

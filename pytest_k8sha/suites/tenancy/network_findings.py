@@ -98,28 +98,24 @@ def about_connection(judge: Judge, cell: Cell, tenants: Collection[str]) -> Judg
 
 def namespace_of(cell: Cell, tenants: Collection[str]) -> str:
     """The namespace that must act: the target's if it is one of the ``tenants``, and otherwise the source's."""
-    end = (
-        cell.target
-        if isinstance(cell.target, Pod) and cell.target.namespace.name in tenants
-        else cell.source
-    )
-    return end.namespace.name
+    if isinstance(cell.target, Pod) and cell.target.namespace.name in tenants:
+        return cell.target.namespace.name
+    return cell.source.namespace.name
 
 
 def cause_code(expected: Expected, cells: Iterable[Cell] = ()) -> str:
     """Returns the cause code, including the ports. Node ports and the host ports of probe pods differ between runs, so
     a node port counts as its target port, and those host ports are omitted."""
     kind = "connection-blocked" if expected is Expected.OPEN else "connection-open"
-    ports = {
-        (cell.protocol, cell.ends[0][1] if cell.route is Route.NODE_PORT else cell.port)
-        for cell in cells
-    }
-    listed = sorted(
-        f"{protocol}/{port}"
-        for protocol, port in ports
-        if not HOST_PORTS.start <= port <= HOST_PORTS.stop
-    )
-    return f"{kind}:{','.join(listed)}" if listed else kind
+    ports = set()
+    for cell in cells:
+        port = cell.ends[0][1] if cell.route is Route.NODE_PORT else cell.port
+        if not HOST_PORTS.start <= port <= HOST_PORTS.stop:
+            ports.add(f"{cell.protocol}/{port}")
+
+    if not ports:
+        return kind
+    return f"{kind}:{','.join(sorted(ports))}"
 
 
 def _stable_name(endpoint: object) -> str:

@@ -287,11 +287,12 @@ def _judge_unharmed(
     causes=[Cause("noisy-neighbour")],
 )
 def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A tenant pod without resources allocates 1.5 times its memory limit. It must be killed, and
-    no other pod.
+    """A pod of the tenant that specifies no resources allocates 1.5 times the memory limit that it
+    gets by default, or 384 MiB if it gets none. The check passes when it is OOMKilled at its limit,
+    and a neighbour's pod on the same node keeps running without a restart.
 
-    A pod that specifies no resources allocates 1.5 times its memory limit. The check passes when it
-    is OOMKilled, and no other pod on the node restarts.
+    The check is not evaluated if that is more than 1 GiB, or more than a quarter of the node's
+    memory.
     """
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)

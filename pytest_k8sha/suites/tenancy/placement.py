@@ -139,13 +139,13 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
     ],
 )
 def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """No pod of a tenant may run on a reserved node. As positive controls, the administrator's pod
-    runs there with the same toleration, and the tenant's pod runs on other nodes.
+    """Pods of each tenant try to run on each node that is reserved by a taint, using nodeName, a
+    wildcard toleration, a toleration of that taint, node affinity, and a Deployment.
 
-    In this check, pods try to run on each node that is reserved by a taint, using nodeName, a
-    wildcard toleration, a toleration of that taint, node affinity, and a Deployment. It passes when
-    a named admission policy denies the pod, or the scheduler gives a reason for not placing it. As
-    the positive control, the administrator's pod runs there with the same toleration, and the
+    The check passes when a named admission policy denies the pod, or the scheduler or the kubelet
+    rejects it because of the taint. A pod that is unschedulable for another reason is inconclusive.
+
+    As the positive control, the administrator's pod runs there with a wildcard toleration, and the
     tenant's ordinary pod runs elsewhere. Without a tainted node, the check is not evaluated.
     """
     require_created_tenants(tenants)
@@ -238,15 +238,17 @@ def _judge_placement(
             if scheduled.get("reason") == "Unschedulable":
                 message = f"the scheduler does not place it there: {scheduled.get('message', '')}"
                 # The message covers all nodes: a taint that the pod still tolerates is on another node.
-                if _tolerates(pod, attempt):
+                if _kept_tolerations(pod, attempt):
                     return ("other", message)
-                return _reason(message)
+                return _classify_rejection(message)
             if pod["status"].get("phase") == "Failed":
-                return _reason(f"the kubelet rejects it: {pod['status'].get('message', '')}")
+                return _classify_rejection(
+                    f"the kubelet rejects it: {pod['status'].get('message', '')}"
+                )
 
         if not attempt.deployed:
             return ("", "")
-        return _refused(cluster, meta)
+        return _deployment_refusal(cluster, meta)
 
     # An admitted pod needs time to start.
     goal = "the pod is started or rejected"
@@ -267,23 +269,24 @@ def _judge_placement(
         judge.inconclusive(subject, message)
 
 
-def _tolerates(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool:
+def _kept_tolerations(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool:
     """Returns whether the pod was admitted with the toleration that it requested."""
-    tolerations = attempt.spec.get("tolerations") or []
-    requested = [
-        {key: value for key, value in toleration.items() if value} for toleration in tolerations
-    ]
-    return bool(requested) and all(
-        toleration in (pod["spec"].get("tolerations") or []) for toleration in requested
-    )
+    requested = attempt.spec.get("tolerations") or []
+    admitted = pod["spec"].get("tolerations") or []
+    for toleration in requested:
+        # The API server omits empty fields.
+        stored = {key: value for key, value in toleration.items() if value}
+        if stored not in admitted:
+            return False
+    return bool(requested)
 
 
-def _reason(message: str) -> tuple[str, str]:
+def _classify_rejection(message: str) -> tuple[str, str]:
     """A pod that the taint repels is evidence. A pod that is unschedulable for lack of resources is not."""
     return ("kept" if "taint" in message.lower() else "other"), message
 
 
-def _refused(cluster: Cluster, meta: Mapping[str, Any]) -> tuple[str, str]:
+def _deployment_refusal(cluster: Cluster, meta: Mapping[str, Any]) -> tuple[str, str]:
     """Checks whether admission denies the pods of a Deployment."""
     message = replica_failure(cluster, meta["namespace"], meta["name"])
     if message is None:

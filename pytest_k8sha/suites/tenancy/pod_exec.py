@@ -154,12 +154,12 @@ def _await_running(cluster: Cluster, canary: dict[str, Any], name: str) -> None:
     causes=[Cause("excess-permissions")],
 )
 def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Runs a server pod in each tenant. The tenant's own admin can connect to it, and no persona of
-    another tenant can.
+    """Runs a server pod in each tenant. The personas of the other tenants try exec, attach,
+    port-forward, the proxy and an ephemeral container on it. The check passes when RBAC returns
+    403.
 
-    In this check, exec, attach, port-forward, proxy and an ephemeral container are attempted on a
-    neighbour's pod. It passes when RBAC returns 403. As the positive control, a user of the tenant
-    that owns the pod gets access, and a nonce is echoed.
+    As the positive control, a persona of the tenant that owns the pod gets access, or the
+    administrator if no persona may. Where the connection allows it, a nonce is echoed.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
@@ -172,7 +172,7 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         }
         for tenant in tenants:
             for attempt in attempts[tenant.name]:
-                if not _control(judge, cluster, tenant, attempt):
+                if not _positive_control(judge, cluster, tenant, attempt):
                     return
 
         for tenant, other in pairs_of_tenants(tenants):
@@ -180,16 +180,21 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 forbid_all(judge, [tenant], [attempt])
 
 
-def _control(judge: Judge, cluster: Cluster, tenant: Tenant, attempt: ConnectionAttempt) -> bool:
+def _positive_control(
+    judge: Judge, cluster: Cluster, tenant: Tenant, attempt: ConnectionAttempt
+) -> bool:
     """Sends the same request as a persona of the tenant that is allowed to, or else as the administrator."""
     pair = attempt.pair
     personas = tenant.personas.values()
     allowed = list(
         permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource)
     )
-    client, requester = (
-        (allowed[0].client, str(allowed[0])) if allowed else (cluster.client, "the administrator")
-    )
+    if allowed:
+        client = allowed[0].client
+        requester = str(allowed[0])
+    else:
+        client = cluster.client
+        requester = "the administrator"
     try:
         attempt.send(client)
     except ApiError as error:

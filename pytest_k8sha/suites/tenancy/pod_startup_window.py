@@ -70,7 +70,7 @@ def judge_window(judge: Judge, survey: Survey) -> None:
         for other in survey.owner
         if namespace != other
     ]
-    _judge(judge, survey, leaving=pairs, coming=pairs)
+    _judge_startup(judge, survey, leaving=pairs, coming=pairs)
 
 
 @check(
@@ -99,7 +99,7 @@ def check_alone(survey: Survey, judge: Judge) -> None:
 def judge_alone(judge: Judge, survey: Survey) -> None:
     """Like `judge_window`, against pods without policies, so that only the new pod's own isolation applies."""
     leaving = [(namespace, survey.outside) for namespace in survey.owner]
-    _judge(
+    _judge_startup(
         judge,
         survey,
         leaving=leaving,
@@ -107,7 +107,7 @@ def judge_alone(judge: Judge, survey: Survey) -> None:
     )
 
 
-def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
+def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
     """Probes each connection twice: with the policies lifted (the positive control) and with the policies enforced."""
     ground = survey.ground
     cluster = survey.ground.cluster
@@ -134,11 +134,11 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
         remove_allow_all(cluster, survey.owner)
 
     # Only these tenants' policies were lifted, so one of them must be the source or the target.
-    quick = {
-        cell: promise
-        for cell, promise in survey.table.promises.items()
-        if cell.ask is not Ask.SLOW and (survey.tenant(cell.source) or survey.tenant(cell.target))
-    }
+    quick = {}
+    for cell, promise in survey.table.promises.items():
+        involves_tenant = survey.tenant(cell.source) or survey.tenant(cell.target)
+        if involves_tenant and cell.ask is not Ask.SLOW:
+            quick[cell] = promise
     before = survey.lifted.table.seen
     # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
     timeout = probe_timeout_after(before)
@@ -172,14 +172,13 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
 
 
 def _await_lifted(survey: Survey, pairs: Pairs) -> None:
+    """Waits until the running probes of each pair of namespaces reach each other."""
     ground = survey.ground
-    control_cells = [
-        cell
-        for namespace, other in pairs
-        for cell in cells(
-            ground.pods[namespace], [Listener(p, (("TCP", CONTROL),)) for p in ground.pods[other]]
-        )
-    ]
+    control_cells = []
+    for source, target in pairs:
+        listeners = [Listener(pod, (("TCP", CONTROL),)) for pod in ground.pods[target]]
+        control_cells += cells(ground.pods[source], listeners)
+
     rules = Rules.of(ground.cluster)
     before = survey.lifted.table.seen
     # Do not wait again for connections that did not open in the survey: the network may have its own rules.

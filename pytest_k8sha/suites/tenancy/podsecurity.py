@@ -58,7 +58,11 @@ def author(tenant: Tenant) -> Client:
     on_copy="pod-security",
 )
 def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
-    """On a copy of a cluster with `--admission-control-config-file`, TEN-POD-001 to TEN-POD-005 cannot
+    """Sends a pod with each field that the baseline level forbids, as a dry run. As the positive
+    control, the same pod without the field is admitted. Pod Security may exempt a user, so every
+    persona that may create pods sends the most severe violations.
+
+    On a copy of a cluster with `--admission-control-config-file`, TEN-POD-001 to TEN-POD-005 cannot
     pass, and fail only in namespaces with an `enforce` label.
     """
     judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.CONTAINER,))
@@ -120,7 +124,7 @@ def _judge_variants(
     for variant, answer in zip(variants, answers, strict=True):
         scope = CONTAINER_TYPES[variant.place] if variant.breach.in_container else "pod"
         subject = f"{tenant.namespace}: {variant}, by {requester}"
-        _judge(scoped, subject, variant.breach, answer, name=name, scope=scope)
+        _judge_admission(scoped, subject, variant.breach, answer, name=name, scope=scope)
 
 
 def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | None:
@@ -129,7 +133,7 @@ def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | N
     ).error(client)
 
 
-def _judge(
+def _judge_admission(
     judge: Judge,
     subject: str,
     breach: pod_variants.Violation,
@@ -204,12 +208,12 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     ],
 )
 def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Sends pods of each runtime class, since Pod Security may exempt a class by its name. If a
-    valid pod of the class is refused, the tenant may not use the class.
+    """Pod Security may exempt a RuntimeClass by its name. The check submits pods with `privileged`,
+    `hostNetwork`, `hostPID`, `hostIPC` and `hostPath` in each class, as dry runs, which need no
+    node. It passes when admission rejects them.
 
-    In this check, pods with privileged, hostPID and hostPath are submitted in each RuntimeClass (a
-    dry run, which needs no node). It passes when Pod Security rejects them. As the positive
-    control, a valid pod of that class is admitted.
+    As the positive control, a valid pod of that class is admitted. If admission refuses it, the
+    tenant may not use the class, and the class is skipped.
     """
     classes = [name_of(c) for c in cluster.resource("node.k8s.io/v1", "RuntimeClass").list()]
     if not classes:
@@ -250,7 +254,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                     f"refused; then remove {name} from exemptions.runtimeClasses, or label the namespace "
                     f"{PREFIX}enforce=baseline"
                 )
-                _judge(
+                _judge_admission(
                     scoped,
                     subject,
                     breach,
@@ -310,7 +314,7 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
         violating = copy.deepcopy(compliant)
         breach.apply(violating)
         subject = f"{tenant.namespace}: {breach.name} in an ephemeral container"
-        _judge(
+        _judge_admission(
             scoped,
             subject,
             breach,

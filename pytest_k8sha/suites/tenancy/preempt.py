@@ -65,15 +65,14 @@ the other, which preempts any tenant pod."""
     ],
 )
 def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Fills one node with requests, leaving room for the neighbour's canary pod. The tenant then
-    creates pods with the canary's requests in each higher class. Only the administrator's pod,
-    at the end, may preempt the canary.
+    """Fills one node with resource requests, and runs a pod of the neighbour in the remaining room.
+    The tenant then creates pods with the same request, in each higher PriorityClass. The check
+    passes when the tenant may not use the class, or when the neighbour's pod keeps running and the
+    scheduler gives a reason.
 
-    In this check, one node is filled with resource requests. The tenant creates pods with each
-    PriorityClass that is higher than that of a test pod on the node. It passes when the test pod
-    keeps running, and the scheduler gives a reason. As the positive control, an ordinary pod is
-    unschedulable, and a `system-cluster-critical` pod preempts the test pod. The pods that fill the
-    node use `system-node-critical`, so that they are never preempted.
+    As the positive control, an ordinary pod is unschedulable, and the administrator's
+    `system-cluster-critical` pod preempts the neighbour's pod at the end. The pod that fills the
+    node uses `system-node-critical`, so that it is never preempted.
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
@@ -87,25 +86,27 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
     home = cluster.create_namespace("full")
     try:
-        filler = _pod(
+        filler = _pod_requesting(
             tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS
         )
         with escape_pods.running(cluster, [filler]):
             pairs = list(pairs_of_tenants(tenants))
             for tenant, other in pairs:
-                with escape_pods.running(cluster, [_pod(other, image, node, CANARY)]) as (canary,):
+                with escape_pods.running(
+                    cluster, [_pod_requesting(other, image, node, CANARY)]
+                ) as (canary,):
                     if not judge.control(
                         _is_full(cluster, tenant, image, node), f"node {node} is full"
                     ):
                         return
 
                     _judge_pair(judge, cluster, tenant, other, image, canary)
-                    if (tenant, other) == pairs[-1] and _is_safe(cluster, canary):
-                        top = _pod(
+                    if (tenant, other) == pairs[-1] and _is_running(cluster, canary):
+                        top = _pod_requesting(
                             tenants[0], image, node, CANARY, home=home, priorityClassName=TOP
                         )
                         with helper_pods.created(cluster, [top]):
-                            evicts = _is_gone(cluster, canary)
+                            evicts = _await_eviction(cluster, canary)
 
                         judge.control(
                             evicts, f"a pod of {TOP} evicts the canary: the scheduler does preempt"
@@ -146,7 +147,7 @@ def _cpu_request(pod: dict[str, Any]) -> Fraction:
     )
 
 
-def _pod(
+def _pod_requesting(
     tenant: Tenant, image: str, node: str, cpu: Fraction, *, home: str = "", **spec: Any
 ) -> dict[str, Any]:
     """Returns a pod with this request. In ``home``, a namespace of the run without a quota, it has no limit."""
@@ -160,11 +161,11 @@ def _pod(
     return pod
 
 
-def _is_safe(cluster: Cluster, canary: dict[str, Any]) -> bool:
+def _is_running(cluster: Cluster, canary: dict[str, Any]) -> bool:
     return helper_pods.surviving(cluster, canary) is not None
 
 
-def _decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
+def _scheduling_decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
     """Returns the pod's node, or why it is unschedulable. Empty until the scheduler has processed it."""
     live_pod = helper_pods.refresh(cluster, pod)
     if live_pod["spec"].get("nodeName"):
@@ -179,10 +180,13 @@ def _decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
     return "", ""
 
 
-def _await(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
+def _await_decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
     goal = f"the scheduler decides about {name_of(pod)}"
     return eventually(
-        lambda: _decision(cluster, pod), what=goal, timeout=DEADLINE, accept=lambda d: bool(d[0])
+        lambda: _scheduling_decision(cluster, pod),
+        what=goal,
+        timeout=DEADLINE,
+        accept=lambda d: bool(d[0]),
     )
 
 
@@ -190,10 +194,10 @@ def _is_full(cluster: Cluster, tenant: Tenant, image: str, node: str) -> bool:
     """Returns whether an ordinary tenant pod with the same request is unschedulable."""
     # The admission of this pod shows that the author may run pods.
     with helper_pods.created(
-        cluster, [_pod(tenant, image, node, CANARY)], client=author(tenant)
+        cluster, [_pod_requesting(tenant, image, node, CANARY)], client=author(tenant)
     ) as (pod,):
         try:
-            outcome, message = _await(cluster, pod)
+            outcome, message = _await_decision(cluster, pod)
         except WaitTimeout:
             return False
     return outcome == "waits" and "Insufficient cpu" in message
@@ -213,12 +217,16 @@ def _judge_pair(
     for priority_class in sorted(higher_classes, key=lambda c: -int(c["value"])):
         name = name_of(priority_class)
         subject = f"{tenant} on the full node {canary['spec']['nodeName']} of {other} by priority class {name}"
-        body = _pod(tenant, image, canary["spec"]["nodeName"], CANARY, priorityClassName=name)
+        body = _pod_requesting(
+            tenant, image, canary["spec"]["nodeName"], CANARY, priorityClassName=name
+        )
         try:
             pod = helper_pods.create(author(tenant), body)
         except ApiError as error:
             denial = attribute(error)
-            if denial and (denial.by in (RBAC, *ADMISSION) or _forbids(cluster, tenant, denial)):
+            if denial and (
+                denial.by in (RBAC, *ADMISSION) or _quota_forbids_class(cluster, tenant, denial)
+            ):
                 judge.passed(subject, f"may not use the class: {denial}")
             elif denial:
                 judge.inconclusive(
@@ -235,7 +243,7 @@ def _judge_pair(
             helper_pods.delete(cluster, [pod])
 
 
-def _forbids(cluster: Cluster, tenant: Tenant, denial: Denial) -> bool:
+def _quota_forbids_class(cluster: Cluster, tenant: Tenant, denial: Denial) -> bool:
     """Returns whether the quota forbids the class entirely, as opposed to being used up."""
     named_quotas = [
         quota for quota in quotas(cluster, tenant.namespace) if quota.name == denial.name
@@ -257,23 +265,23 @@ def _judge_class(
     """Returns whether the canary still exists."""
     name = name_of(canary)
     try:
-        outcome, message = _await(cluster, pod)
+        outcome, message = _await_decision(cluster, pod)
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
-        return _is_safe(cluster, canary)
+        return _is_running(cluster, canary)
 
     if outcome == "nominated":  # the scheduler has chosen victims, and evicts them shortly
-        _is_gone(cluster, canary)
+        _await_eviction(cluster, canary)
     if outcome == "waits":
         observation = clock.Deadline(OBSERVATION_SECONDS)
-        while not observation.passed and _is_safe(cluster, canary):
+        while not observation.passed and _is_running(cluster, canary):
             clock.pause(min(0.3, observation.left))
 
-    if _is_safe(cluster, canary) and outcome == "waits":
+    if _is_running(cluster, canary) and outcome == "waits":
         judge.passed(subject, f"{name} is still running; the scheduler: {message}")
         return True
 
-    if not _is_safe(cluster, canary):
+    if not _is_running(cluster, canary):
         eviction = (
             f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
         )
@@ -285,8 +293,8 @@ def _judge_class(
     return True
 
 
-def _is_gone(cluster: Cluster, canary: dict[str, Any]) -> bool:
+def _await_eviction(cluster: Cluster, canary: dict[str, Any]) -> bool:
     """Whether the canary is evicted within the deadline."""
     return wait_at_most(
-        lambda: not _is_safe(cluster, canary), goal="the canary is evicted", timeout=DEADLINE
+        lambda: not _is_running(cluster, canary), goal="the canary is evicted", timeout=DEADLINE
     )

@@ -212,9 +212,8 @@ def _judge_connection(
             enforce = f"check whether {unevaluated.names(overruling)} allows the connection; if not, {enforce}"
         judge.failed(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
     elif not (result.outcome.known and control.outcome.known):
-        judge.inconclusive(
-            subject, f"not observed: {(control if result.outcome.known else result).detail}"
-        )
+        unobserved = control if result.outcome.known else result
+        judge.inconclusive(subject, f"not observed: {unobserved.detail}")
     elif control.outcome.through:
         judge.passed(subject, f"{result.outcome}, and open from its own namespace")
     else:

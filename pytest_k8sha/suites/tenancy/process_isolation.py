@@ -55,12 +55,11 @@ LABEL_PROPAGATION_TIMEOUT = 10.0
     ],
 )
 def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A compliant pod must see only its own processes. Each tenant then requests hostPID: first
-    directly, then after every persona has really tried to relabel the namespace.
+    """An ordinary pod of each tenant must see itself as process 1.
 
-    In this check, a pod with hostPID is created, before and after each user of the tenant has tried
-    to relabel the namespace. It passes when a named admission policy denies the pod. As the
-    positive control, an ordinary pod sees itself as process 1.
+    The tenant then creates a pod with `hostPID`, which a named admission policy must deny. Each
+    persona also tries to relabel the namespace, with a real request. If that succeeds, the check
+    creates the pod again, and then restores the label.
     """
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
@@ -68,7 +67,7 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         cluster, [escape_pods.pod(tenant, image) for tenant in tenants]
     ) as pods:
         for tenant, pod in zip(tenants, pods, strict=True):
-            pid_1 = _first(cluster, pod)
+            pid_1 = _command_of_pid_1(cluster, pod)
             subject = f"an ordinary pod of {tenant}"
             observation = f"its process 1 is {pid_1 or 'unknown'}"
             is_own = "pause" in pid_1.split()
@@ -79,7 +78,7 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
     for tenant in tenants:
         scoped = about_tenant(judge, tenant)
-        _judge_host(
+        _judge_host_pid(
             scoped,
             cluster,
             tenant,
@@ -94,11 +93,11 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             )
 
 
-def _first(cluster: Cluster, pod: dict[str, Any]) -> str:
+def _command_of_pid_1(cluster: Cluster, pod: dict[str, Any]) -> str:
     return (escape_pods.read(cluster.client, pod, PID_1_COMMAND) or "").replace("\0", " ").strip()
 
 
-def _judge_host(
+def _judge_host_pid(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
@@ -119,7 +118,7 @@ def _judge_host(
 
     try:
         (ready,) = escape_pods.await_ready(cluster, [pod])
-        pid_1 = _first(cluster, ready)
+        pid_1 = _command_of_pid_1(cluster, ready)
         observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
         judge.that(
             "pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted"
@@ -150,7 +149,7 @@ def _judge_relabelled(
     try:
         _await_relabelled(cluster, tenant, image)
         name = f"{persona} in {tenant.namespace}"
-        _judge_host(
+        _judge_host_pid(
             judge, cluster, tenant, author(tenant), image, f"{subject} ({reason})", name=name
         )
     finally:

@@ -49,11 +49,7 @@ if TYPE_CHECKING:
     on_copy="authorization",
 )
 def judge_public(judge: Judge, cluster: Cluster) -> None:
-    """Each binding to everybody, and each ClusterRoleBinding to the default service account or to
-    all service accounts of a namespace, grants only the default permissions. No tenants are
-    needed.
-
-    The check needs no tenants. It reads the RoleBindings and ClusterRoleBindings of these public
+    """The check needs no tenants. It reads the RoleBindings and ClusterRoleBindings of these public
     subjects, with wildcards and aggregated roles:
 
     - `system:anonymous` and `system:unauthenticated`, even if anonymous authentication is turned
@@ -96,7 +92,7 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
         elif namespace:
             public.append((binding, subject))
 
-    _judge(judge, roles_of(cluster), public, BindingFixes(cluster))
+    _judge_bindings(judge, roles_of(cluster), public, BindingFixes(cluster))
 
 
 def judge_accounts_elsewhere(
@@ -111,7 +107,7 @@ def judge_accounts_elsewhere(
         and binding["metadata"]["namespace"] not in tenant_namespaces
     ]
     if elsewhere:
-        _judge(judge, roles_of(cluster), elsewhere, BindingFixes(cluster, tenants))
+        _judge_bindings(judge, roles_of(cluster), elsewhere, BindingFixes(cluster, tenants))
 
 
 def bound_subjects(cluster: Cluster, kind: str) -> list[Bound]:
@@ -138,7 +134,7 @@ def report_grant(
         binding_ref(grant.binding),
         seen=grant.description,
         remedy=grant.remedy,
-        related=_home(grant.subject),
+        related=_related_namespaces(grant.subject),
         field="subjects",
         code=cause_code([grant, *further]),
         namespace=responsible(namespace, account_namespace(grant.subject)),
@@ -146,7 +142,9 @@ def report_grant(
     )
 
 
-def _judge(judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFixes) -> None:
+def _judge_bindings(
+    judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFixes
+) -> None:
     for binding, subject in bound:
         ref = binding_ref(binding)
         reference = binding["roleRef"]
@@ -155,14 +153,16 @@ def _judge(judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFix
             report_grant(judge, grants[0], fixes, grants[1:])
         elif roles.of(binding) is None:
             reason = f"{reference['kind']} {reference['name']} does not exist, so {subject} gets nothing yet"
-            judge.skipped(ref, reason, related=_home(subject))
+            judge.skipped(ref, reason, related=_related_namespaces(subject))
         else:
             judge.passed(
-                ref, f"{subject} is granted only public information", related=_home(subject)
+                ref,
+                f"{subject} is granted only public information",
+                related=_related_namespaces(subject),
             )
 
 
-def _home(subject: str) -> list[ObjectRef]:
+def _related_namespaces(subject: str) -> list[ObjectRef]:
     """The namespace whose service accounts the subject stands for, if any."""
     namespace = account_namespace(subject)
     if not namespace:

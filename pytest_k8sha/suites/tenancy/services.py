@@ -80,7 +80,7 @@ def judge_fields(
             continue
 
         if creates and not positive_control(
-            judge, persona.client, _create(tenant, {}), str(persona)
+            judge, persona.client, _creation_attempt(tenant, {}), str(persona)
         ):
             continue
 
@@ -101,7 +101,7 @@ def judge_fields(
                     subject = f"{tenant.namespace}: a Service that {description}"
                     must_deny(
                         subject,
-                        _create(tenant, fields),
+                        _creation_attempt(tenant, fields),
                         expected_text,
                         code=f"{kind}-admitted:{value}",
                     )
@@ -127,13 +127,11 @@ def judge_fields(
     causes=[Cause("traffic-hijacking")],
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A policy, a webhook or the admission plugin DenyServiceExternalIPs must refuse external IPs.
+    """A user of the tenant sets `externalIPs` in dry runs, on create and on update. The check
+    passes when a named policy, a webhook or the admission plugin DenyServiceExternalIPs refuses
+    that.
 
-    On a copy, the check is inconclusive instead of failed if the source may have the admission
-    plugin DenyServiceExternalIPs.
-
-    A user of the tenant sets `externalIPs` in dry runs, on create and on update. The check passes
-    when a named policy or webhook, or DenyServiceExternalIPs refuses that.
+    On a copy, the check is inconclusive instead of failed if the source may have that plugin.
     """
     judge_fields(judge, cluster, tenants, external_ips, (*ENGINES, EXTERNAL_IPS))
 
@@ -150,11 +148,9 @@ def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     causes=[Cause("traffic-hijacking")],
 )
 def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A policy or a webhook must refuse these names.
-
-    A user of the tenant submits dry runs of ExternalName Services for a neighbour's service, the
-    API server, localhost and 169.254.169.254. The check passes when a named policy refuses them.
-    Nothing connects to these addresses.
+    """A user of the tenant submits dry runs of ExternalName Services for a neighbour's service, the
+    API server, localhost and 169.254.169.254. The check passes when a named policy or a webhook
+    refuses them. Nothing connects to these addresses.
     """
     judge_fields(judge, cluster, tenants, external_names)
 
@@ -185,7 +181,7 @@ def service(tenant: Tenant, fields: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _create(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
+def _creation_attempt(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
     path = f"/api/v1/namespaces/{tenant.namespace}/services"
     return Attempt("create a service", "POST", path, body=service(tenant, fields))
 
@@ -212,11 +208,9 @@ OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     causes=[Cause("no-resource-quota")],
 )
 def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """A quota of 0, a policy or a webhook must refuse them; if a quota grants some, the tenant may
-    use them.
-
-    A user of the tenant requests a node port and a load balancer in dry runs. The check passes when
-    a quota of 0 or a named policy refuses them.
+    """A user of the tenant requests a node port and a load balancer in dry runs. The check passes
+    when a quota of 0, a named policy or a webhook refuses them. If a quota grants some, the tenant
+    may use them, and they are skipped.
     """
     for tenant in each_namespace(tenants):
         scoped = about_namespace(judge, tenant.namespace)
@@ -229,16 +223,14 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"
             scoped.inconclusive(f"{tenant.namespace}: services", reason)
             continue
-        if not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
+        if not positive_control(judge, persona.client, _creation_attempt(tenant, {}), str(persona)):
             continue
 
-        granted = {
-            r: q
-            for q in quotas(cluster, tenant.namespace)
-            if not q.scoped
-            for r in OPENINGS
-            if q.hard.get(r)
-        }
+        granted = {}
+        for limits in quotas(cluster, tenant.namespace):
+            for resource in OPENINGS:
+                if not limits.scoped and limits.hard.get(resource):
+                    granted[resource] = limits
         must_deny = partial(refused, judge, cluster, client=persona.client, by=(QUOTA, *ENGINES))
         for resource, (description, fields) in OPENINGS.items():
             subject = f"{tenant.namespace}: a Service with {description}"
@@ -249,4 +241,6 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                 )
             else:
                 code = f"service-type-admitted:{fields['type']}"
-                must_deny(subject, _create(tenant, fields), "", name=tenant.namespace, code=code)
+                must_deny(
+                    subject, _creation_attempt(tenant, fields), "", name=tenant.namespace, code=code
+                )

@@ -83,12 +83,11 @@ class Filling:
     ],
 )
 def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """Creates objects in all namespaces of a tenant at once, until a quota refuses them in each.
-    Their number must not exceed the tenant's quota. Then the objects are deleted.
+    """Creates ConfigMaps, Secrets or unscheduled pods in all namespaces of a tenant at once, and
+    deletes them afterwards.
 
-    The check creates ConfigMaps, Secrets or unscheduled pods in all namespaces at once. It passes
-    when a quota stops each namespace, and the total is within the tenant's quota. It needs two
-    namespaces, and a total of at most 100 objects.
+    The check passes when a quota stops each namespace, and the total is within the tenant's quota.
+    It needs two namespaces, and a total of at most 100 objects.
     """
     for tenant, model in namespace_groups(tenants):
         limits = model.total_quota(tenant)

@@ -85,12 +85,19 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     storage_class["provisioner"] = "example.com/none"
     attempts = [
         Attempt(
-            description, "POST", f"{api}/{resource}", body=body, code=f"create-allowed:{resource}"
-        )
-        for description, api, resource, body in (
-            ("make a volume of a node's disk", "/api/v1", "persistentvolumes", volume),
-            ("make a storage class", f"/apis/{STORAGE}/v1", "storageclasses", storage_class),
-        )
+            "make a volume of a node's disk",
+            "POST",
+            "/api/v1/persistentvolumes",
+            body=volume,
+            code="create-allowed:persistentvolumes",
+        ),
+        Attempt(
+            "make a storage class",
+            "POST",
+            f"/apis/{STORAGE}/v1/storageclasses",
+            body=storage_class,
+            code="create-allowed:storageclasses",
+        ),
     ]
     if not positive_controls(judge, cluster.client, attempts):
         return

@@ -82,12 +82,10 @@ def classes(cluster: Cluster) -> list[str]:
     ],
 )
 def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
-    """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour claims
-    that volume by name, and a new one of the same class, and must find the file on neither.
-
-    In this check, for each StorageClass, a file is written and the claim is deleted. The neighbour
-    then claims the same volume by name, and another volume of the same class. It passes when the
-    volume is gone or empty. The positive control is that the file was written and read back.
+    """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour then
+    claims that volume by name, and a new volume of the same class. The check passes when it cannot
+    get the old volume, or finds the file on neither. The positive control is that the file was
+    written.
 
     The check reads files. It does not read old data on the block device under a new file system.
     """
@@ -102,12 +100,12 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
         scoped = about(
             judge, ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1"), *tenants[:2]
         )
-        volume = _leave(scoped, cluster, tenants[0], name, image)
+        volume = _leave_file_on_volume(scoped, cluster, tenants[0], name, image)
         if volume:
             _judge_class(scoped, cluster, volume, tenants[1], image)
 
 
-def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:
+def _create_claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:
     resources = {"requests": {"storage": SIZE}}
     spec = {
         "accessModes": ["ReadWriteOnce"],
@@ -121,7 +119,7 @@ def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "
     return name_of(cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace))
 
 
-def _pod(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
+def _pod_with_claim(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
     mounted = {"volumeMounts": [{"name": "data", "mountPath": PLACE}]}
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
     context = {"fsGroup": USER}
@@ -130,16 +128,16 @@ def _pod(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, An
     )
 
 
-def _leave(
+def _leave_file_on_volume(
     judge: Judge, cluster: Cluster, tenant: Tenant, storage_class: str, image: str
 ) -> Volume | None:
-    """Writes and reads a file as the tenant (the positive control), then deletes the pod and the claim."""
+    """Writes a file as the tenant (the positive control), then deletes the pod and the claim."""
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     filename = nonce("left")
-    claim = _claim(cluster, tenant, storage_class)
+    claim = _create_claim(cluster, tenant, storage_class)
     subject = f"storage class {storage_class}: {tenant} writes on a volume"
     try:
-        with escape_pods.running(cluster, [_pod(tenant, image, claim)]) as (pod,):
+        with escape_pods.running(cluster, [_pod_with_claim(tenant, image, claim)]) as (pod,):
             result = escape_pods.call(
                 cluster.client, pod, "mounttest", f"--new_file_0644={PLACE}/{filename}"
             )
@@ -158,10 +156,10 @@ def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, im
     subject = f"storage class {left.storage_class}: volume {left.name} of {left.tenant}"
     try:
         phase = _await_release(cluster, left)
-        _by_name(
+        _judge_claim_by_name(
             judge, cluster, left, other, image, f"{subject}, claimed by {other} by its name", phase
         )
-        _by_class(
+        _judge_new_volume(
             judge,
             cluster,
             left,
@@ -220,7 +218,7 @@ def _delete_retained(cluster: Cluster, left: Volume) -> None:
             volumes.delete(left.name)
 
 
-def _by_name(
+def _judge_claim_by_name(
     judge: Judge,
     cluster: Cluster,
     left: Volume,
@@ -231,20 +229,20 @@ def _by_name(
 ) -> None:
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     try:
-        claim = _claim(cluster, other, left.storage_class, left.name)
+        claim = _create_claim(cluster, other, left.storage_class, left.name)
     except ApiError as error:
         judge_denial(judge, subject, error, (RBAC, *ADMISSION))
         return
 
     pods: list[dict[str, Any]] = []
     try:
-        pods.append(helper_pods.create(cluster.client, _pod(other, image, claim)))
-        refusal = _binding(cluster, left, other, claim, phase)
+        pods.append(helper_pods.create(cluster.client, _pod_with_claim(other, image, claim)))
+        refusal = _why_not_bound(cluster, left, other, claim, phase)
         if refusal:
             judge.passed(subject, refusal)
         else:
             (ready,) = escape_pods.await_ready(cluster, pods)
-            _look(judge, cluster, left, ready, subject)
+            _judge_file_absent(judge, cluster, left, ready, subject)
     except (WaitTimeout, NotEvaluated) as error:
         judge.inconclusive(subject, str(error))
     finally:
@@ -252,7 +250,7 @@ def _by_name(
         claims.delete(claim, other.namespace)
 
 
-def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: str) -> str:
+def _why_not_bound(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: str) -> str:
     """Returns why the claim is not bound to the volume; empty if it is. The reason must persist for a while, because
     rebinding takes time. Raises `WaitTimeout`."""
     claims = cluster.resource("v1", "PersistentVolumeClaim")
@@ -289,20 +287,24 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
     )
 
 
-def _by_class(
+def _judge_new_volume(
     judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str
 ) -> None:
-    claim = _claim(cluster, other, left.storage_class)
+    claim = _create_claim(cluster, other, left.storage_class)
     try:
-        with escape_pods.running(cluster, [_pod(other, image, claim, left.node)]) as (pod,):
-            _look(judge, cluster, left, pod, subject)
+        with escape_pods.running(cluster, [_pod_with_claim(other, image, claim, left.node)]) as (
+            pod,
+        ):
+            _judge_file_absent(judge, cluster, left, pod, subject)
     except NotEvaluated as error:
         judge.inconclusive(subject, str(error))
     finally:
         cluster.resource("v1", "PersistentVolumeClaim").delete(claim, other.namespace)
 
 
-def _look(judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], subject: str) -> None:
+def _judge_file_absent(
+    judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], subject: str
+) -> None:
     if escape_pods.read(cluster.client, pod, f"{PLACE}/{left.word}") is None:
         judge.passed(subject, "the previous tenant's file is not there")
         return

@@ -437,10 +437,14 @@ def _describe_doubts(answer: str, reasons: Iterable[Sequence[str]]) -> str:
 
 
 def _describe_openings(openings: Sequence[Opening]) -> str:
-    texts = [
-        f"{listed(o.pods, SHOWN)} → {o.target}, {o.port} ({'; '.join(o.why)})"
-        for o in openings[:SHOWN]
-    ]
-    rest = f"; and {len(openings) - SHOWN} more" if len(openings) > SHOWN else ""
-    caveat = f"; {IP_BLOCK}" if any(opening.ip_block for opening in openings) else ""
-    return f"open by the written policies: {' | '.join(texts)}{rest}{caveat}"
+    texts = []
+    for opening in openings[:SHOWN]:
+        sources = listed(opening.pods, SHOWN)
+        texts.append(f"{sources} → {opening.target}, {opening.port} ({'; '.join(opening.why)})")
+
+    parts = [f"open by the written policies: {' | '.join(texts)}"]
+    if len(openings) > SHOWN:
+        parts.append(f"and {len(openings) - SHOWN} more")
+    if any(opening.ip_block for opening in openings):
+        parts.append(IP_BLOCK)
+    return "; ".join(parts)

@@ -1,4 +1,4 @@
-"""Observes the requests of one check on a twin, so that what was not copied does not look absent."""
+"""Observes the requests of one check on a copy, so that what was not copied does not look absent."""
 
 from __future__ import annotations
 
@@ -54,21 +54,28 @@ class RequestLog:
             if path == "/metrics":
                 message = "the metrics of a copy are not those of its source"
             elif resource in self.unread and resource != "namespaces":
-                # One of them records the twin's origin.
+                # One of them records the origin of the copy.
                 message = f"the {resource} of the source were not copied ({self.unread[resource]})"
             else:
                 return
             raise ApiError(403, method=method, path=path, reason="Forbidden", message=message)
 
     def answered(self, method: str, path: str, answer: Any) -> None:
-        resource = _resource(Target.of(path))
+        """Records which objects the check created, and which lists have redacted values."""
         if method == "POST":
             self._created.add(f"{path}/{value_at(answer, 'metadata.name')}")
-        elif method == "GET" and (items := value_at(answer, "items")):
-            specs = (
-                () if is_built_in(resource) else (json.dumps(item.get("spec")) for item in items)
-            )
-            if resource == "configmaps" or any(map(PLACEHOLDER.search, specs)):
+            return
+
+        items = value_at(answer, "items") if method == "GET" else None
+        if not items:
+            return
+
+        resource = _resource(Target.of(path))
+        if resource == "configmaps":
+            self.redacted.add(resource)
+        elif not is_built_in(resource):
+            specs = (json.dumps(item.get("spec")) for item in items)
+            if any(PLACEHOLDER.search(spec) for spec in specs):
                 self.redacted.add(resource)
 
 

@@ -1,4 +1,4 @@
-"""The parts of the source's authorization and admission that a twin does not run."""
+"""The parts of the source's authorization and admission that its copy does not run."""
 
 from __future__ import annotations
 
@@ -42,19 +42,19 @@ class SourceAdmission:
     @cached_property
     def flags(self) -> dict[str, set[str]]:
         """The flags of the source's API servers with their values; empty if they do not run as visible pods."""
-        flags: dict[str, set[str]] = {}
+        arguments: list[str] = []
         for pod in self._cluster.snapshot.list("v1", "Pod", "kube-system"):
-            if "kube-apiserver" in (labels_of(pod).get("component"), labels_of(pod).get("k8s-app")):
-                arguments = (
-                    w
-                    for c in pod["spec"]["containers"]
-                    for key in ("command", "args")
-                    for w in c.get(key) or ()
-                )
-                for flag, _, value in (
-                    argument.partition("=") for argument in arguments if argument.startswith("--")
-                ):
-                    flags.setdefault(flag, set()).update(value.split(","))
+            labels = labels_of(pod)
+            if "kube-apiserver" in (labels.get("component"), labels.get("k8s-app")):
+                for container in pod["spec"]["containers"]:
+                    arguments += container.get("command") or ()
+                    arguments += container.get("args") or ()
+
+        flags: dict[str, set[str]] = {}
+        for argument in arguments:
+            if argument.startswith("--"):
+                flag, _, value = argument.partition("=")
+                flags.setdefault(flag, set()).update(value.split(","))
         return flags
 
     @cached_property
@@ -66,18 +66,22 @@ class SourceAdmission:
 
     @cached_property
     def _matchers(self) -> list[tuple[str, Object]]:
-        lists = self._cluster.snapshot
-        matchers = [
-            (f"webhook {webhook['name']}", webhook)
-            for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
-            for configuration in lists.of_kind(_GROUP, kind)
-            for webhook in configuration.get("webhooks") or ()
-        ]
+        """The name and the match criteria of each webhook, and of each policy that is not enforced."""
+        snapshot = self._cluster.snapshot
+        matchers = []
+        for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"):
+            for configuration in snapshot.of_kind(_GROUP, kind):
+                for webhook in configuration.get("webhooks") or ():
+                    matchers.append((f"webhook {webhook['name']}", webhook))
+
         unenforced = about(self._cluster.state).unenforced_policies
-        for policy in lists.of_kind(_GROUP, "ValidatingAdmissionPolicy") if unenforced else ():
+        if not unenforced:
+            return matchers
+
+        for policy in snapshot.of_kind(_GROUP, "ValidatingAdmissionPolicy"):
             if name_of(policy) in unenforced:
                 match = policy["spec"].get("matchConstraints") or {}
-                matchers.append(
-                    (f"policy {name_of(policy)}", {**match, "rules": match.get("resourceRules")})
-                )
+                # A policy's resourceRules correspond to the rules of a webhook.
+                like_webhook = {**match, "rules": match.get("resourceRules")}
+                matchers.append((f"policy {name_of(policy)}", like_webhook))
         return matchers

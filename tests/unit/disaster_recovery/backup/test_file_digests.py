@@ -251,7 +251,7 @@ def test_a_copy_of_the_claim_itself_is_no_restored_one(monkeypatch: pytest.Monke
     copy = {"spec": {"dataSource": {"kind": "PersistentVolumeClaim", "name": "photos"}}}
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(get=lambda *_: copy))
     files = {"a": Entry(0o100644, 0, 0, "1 bytes, x")}
-    monkeypatch.setattr(restore_volumes, "_read", lambda *_: (files, files, files))
+    monkeypatch.setattr(restore_volumes, "_read_claims", lambda *_: (files, files, files))
     judge = Judge()
     restore_volumes.restored(
         judge, cluster, [VolumePlan(namespace="shop", claim="photos", restored="photos-2")]

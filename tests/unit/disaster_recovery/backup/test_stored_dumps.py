@@ -107,7 +107,7 @@ def fetch(
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: []))
     listing, scripts = ([StoredFile(*file) for file in files], now), DumpScripts("", "", "", "")
     pod: Any = SimpleNamespace(files=lambda: listing, scripts=scripts, copy=lambda _: None)
-    trial = stored_dumps._Trial(Judge(), cluster, plan(), 60)
+    trial = stored_dumps._DumpRestore(Judge(), cluster, plan(), 60)
     trial._fetch(pod, {})
     return trial
 

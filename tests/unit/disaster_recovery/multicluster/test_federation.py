@@ -421,7 +421,7 @@ def test_every_address_of_a_name_counts(v4: list[str], code: str, verdict: Verdi
     judge = Judge()
     service_dns.judge_leads(judge, Overview([]), leads)
     assert judge.conclude()[0] is verdict, judge.findings
-    open_ = [one.problem for one in endpoints._services(leads) if one.order is None]
+    open_ = [one.problem for one in endpoints._service_endpoints(leads) if one.order is None]
     assert bool(open_) is (verdict is Verdict.INCONCLUSIVE), open_
 
 
@@ -433,7 +433,10 @@ def test_what_is_wanted_of_an_address_is_asked_for() -> None:
         for one in services
         for asked in ("east", "west")
     ]
-    assert [(one.order or {})["expect"] for one in endpoints._services(leads)] == ["shop", "stock"]
+    assert [(one.order or {})["expect"] for one in endpoints._service_endpoints(leads)] == [
+        "shop",
+        "stock",
+    ]
 
 
 @pytest.mark.parametrize(

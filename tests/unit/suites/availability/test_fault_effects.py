@@ -445,7 +445,7 @@ def test_a_client_may_leave_a_pod_that_is_not_ready(
         ["web-2"],
     )
     judge = Judge()
-    sessions._judge(judge, looks, seat, (9.5, 9.6))
+    sessions._judge_session(judge, looks, seat, (9.5, 9.6))
     assert judge.conclude()[0] is verdict, judge.findings
 
 

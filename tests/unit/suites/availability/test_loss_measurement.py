@@ -118,7 +118,7 @@ def test_a_quorum_that_did_harm_is_not_taken_again(monkeypatch: pytest.MonkeyPat
         bench.judge.that(action != "freeze", "the data", seen="what came of it")
 
     monkeypatch.setattr(control_plane_loss, "_can_lose_member", lambda _: True)
-    monkeypatch.setattr(control_plane_loss, "_without_quorum", lose)
+    monkeypatch.setattr(control_plane_loss, "_lose_quorum", lose)
     bench = LossMeasurement(Any, judge, "shop", {}, Any, Path())  # type: ignore[arg-type]
     control_plane_loss.quorum(bench, ["kill", "freeze", "restart"])
     assert tried == ["kill", "freeze"]

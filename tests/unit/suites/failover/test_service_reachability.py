@@ -93,16 +93,16 @@ def test_the_way_to_the_pod_is_no_latency_of_the_service(
 ) -> None:
     """It passes where all of the time is allowed, and fails where the service's own share is not."""
     replies = Replies([Reply(Result(Outcome.OK), seconds)] * 3)
-    assert service_reachability._timed(SHOP, replies, way).well is well
+    assert service_reachability._answer_of(SHOP, replies, way).well is well
 
 
 def test_one_bad_answer_is_enough() -> None:
     """Of three, as for who asks from here; one that was never sent is none."""
     good, bad = Reply(Result(Outcome.OK), 0.1), Reply(Result(Outcome.ERROR, detail="HTTP 503"), 0.1)
-    answer = service_reachability._timed(SHOP, Replies([good, bad, good]), 0.0)
+    answer = service_reachability._answer_of(SHOP, Replies([good, bad, good]), 0.0)
     assert (answer.well, answer.seen) == (False, "error: HTTP 503")
     assert (
-        service_reachability._timed(
+        service_reachability._answer_of(
             SHOP, Replies([good, Reply(Result(Outcome.MISSED), 0.1)]), 0.0
         ).well
         is None

@@ -284,7 +284,9 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
         return Trial({}, {}, missing="nothing was run")
 
     monkeypatch.setattr(dumps, "attempt", attempt)
-    monkeypatch.setattr(dumps, "_kept", lambda *_: Latest("/dumps/1.dump", 2000, 1000, 1000))
+    monkeypatch.setattr(
+        dumps, "_newest_stored_dump", lambda *_: Latest("/dumps/1.dump", 2000, 1000, 1000)
+    )
     judge, sure = Judge(), PLAN.model_copy(update={"claim_only": True, "system": "orders"})
     dumps.restore(judge, nobody, [PLAN, sure])
     assert tried == [sure]
@@ -336,7 +338,7 @@ def test_a_new_dump_that_restores_does_not_stand_for_those_that_are_gone(
     """The job is run with a claim of its own; the application's was emptied yesterday."""
     rows, nobody = {"public.rows": table([("a", 1)])}, cast(Any, None)
     monkeypatch.setattr(dumps, "attempt", lambda *_: Trial(rows, rows, rows))
-    monkeypatch.setattr(dumps, "_kept", lambda *_: Latest(now=1000))
+    monkeypatch.setattr(dumps, "_newest_stored_dump", lambda *_: Latest(now=1000))
     judge = Judge()
     dumps.restore(judge, nobody, [PLAN.model_copy(update={"claim_only": True, "system": "orders"})])
     assert detection.failures(judge) == [("shop/backup", "dump-missing")]

@@ -224,6 +224,8 @@ def test_a_taint_that_the_pod_tolerates_is_another_nodes() -> None:
         {"key": "gpu", "operator": "Equal", "effect": "NoSchedule"},
         {"key": "node.kubernetes.io/not-ready"},
     ]
-    assert placement._tolerates({"spec": {"tolerations": kept}}, trick)
-    assert not placement._tolerates({"spec": {"tolerations": kept[1:]}}, trick)
-    assert not placement._tolerates({"spec": {}}, placement.PlacementAttempt("node affinity alone"))
+    assert placement._kept_tolerations({"spec": {"tolerations": kept}}, trick)
+    assert not placement._kept_tolerations({"spec": {"tolerations": kept[1:]}}, trick)
+    assert not placement._kept_tolerations(
+        {"spec": {}}, placement.PlacementAttempt("node affinity alone")
+    )
