@@ -143,7 +143,8 @@ def _judge_copies(
                     "UPDATE": Attempt("update", "PATCH", f"{path}/{created[path]}", body=change),
                 }
                 for operation in OPERATIONS:
-                    subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {failing_copy.name} cannot judge"
+                    request = f"{operation} of a {body['kind']}"
+                    subject = f"{tenant.namespace}: {request} that {failing_copy.name} cannot judge"
                     name = f"{tenant.namespace}: {operation} {body['kind']}, {failing_copy.name}"
                     _judge_operation(
                         scoped,
