@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+from collections.abc import Mapping
 from itertools import groupby
 from pathlib import Path
 from pkgutil import resolve_name
@@ -92,7 +93,7 @@ def matrix_page() -> str:
 def catalog_index() -> str:
     """Returns what `k8sha catalog` and `k8sha explain` would otherwise import the checks and the linter for."""
     catalogue = catalog.read()
-    tables = {
+    tables: dict[str, Mapping[str, Any]] = {
         "places": catalogue.places,
         "mutants": catalogue.mutants,
         "lint_rules": reference.descriptions(),

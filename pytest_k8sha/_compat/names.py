@@ -124,6 +124,10 @@ NAMES = {
     "disaster_recovery.multicluster.propagation": {
         "Object": "clusters.kube.resources:Object",
         "Course": "PropagationResult",
+        "check_removal": "suites.failover.propagation:check_removal",
+        "judge_arrival": "suites.failover.propagation:judge_arrival",
+        "judge_exactness": "suites.failover.propagation:judge_exactness",
+        "judge_steadiness": "suites.failover.propagation:judge_steadiness",
         "FIRST_LOOK": "FIRST_POLL_INTERVAL",
         "PATIENCE": "RESPONSE_GRACE",
     },

@@ -95,34 +95,44 @@ def occurrences(
     planned = [Occurrence(drill, today) for drill in schedule]
     unscheduled: dict[tuple[str, int], Occurrence] = {}
     for run in runs:
-        day = run.started.date()
-        candidates = [
-            entry
-            for entry in planned
-            if _is_run_of(entry.drill, run) and _in_time(entry.drill.date, day)
-        ]
-        if candidates:
-            min(candidates, key=lambda entry: abs(entry.drill.date - day)).runs.append(run)
-        else:
+        occurrence = _nearest(planned, run)
+        if occurrence is None:
+            day = run.started.date()
             first = Occurrence(_as_planned(run, day), today, scheduled=False)
-            unscheduled.setdefault((run.plan.name, day.year), first).runs.append(run)
+            occurrence = unscheduled.setdefault((run.plan.name, day.year), first)
+        occurrence.runs.append(run)
 
-    for run in {run.plan.name: run for run in runs if carried_out(run)}.values():
-        day = run.started.date()
+    # A drill file can name its next date, which counts unless the schedule has one.
+    last_runs = {run.plan.name: run for run in runs if carried_out(run)}
+    for run in last_runs.values():
         next_date = run.plan.next_date
-        upcoming = any(
-            _is_run_of(entry.drill, run) and entry.drill.date > day and not entry.runs
-            for entry in planned
-        )
-        if next_date and next_date > day + EARLY and not upcoming:
+        if next_date and next_date > run.started.date() + EARLY and not _is_upcoming(planned, run):
             planned.append(Occurrence(_as_planned(run, next_date), today))
 
-    return [
-        entry
-        for entry in sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
-        if entry.drill.date.year == (year or today.year)
-        or (not year and entry.status in {"due", "overdue"} and _in_time(entry.drill.date, today))
-    ]
+    by_date = sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
+    if year:
+        return [entry for entry in by_date if entry.drill.date.year == year]
+    return [entry for entry in by_date if _is_current(entry, today)]
+
+
+def _nearest(planned: list[Occurrence], run: DrillResult) -> Occurrence | None:
+    """Returns the planned drill that a run counts for."""
+    day = run.started.date()
+    same_drill = [entry for entry in planned if _is_run_of(entry.drill, run)]
+    in_time = [entry for entry in same_drill if _in_time(entry.drill.date, day)]
+    return min(in_time, key=lambda entry: abs(entry.drill.date - day), default=None)
+
+
+def _is_upcoming(planned: list[Occurrence], run: DrillResult) -> bool:
+    """Whether the drill of a run is planned again for a later day."""
+    later = [entry for entry in planned if entry.drill.date > run.started.date()]
+    return any(_is_run_of(entry.drill, run) and not entry.runs for entry in later)
+
+
+def _is_current(entry: Occurrence, today: date) -> bool:
+    if entry.drill.date.year == today.year:
+        return True
+    return entry.status in {"due", "overdue"} and _in_time(entry.drill.date, today)
 
 
 def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:

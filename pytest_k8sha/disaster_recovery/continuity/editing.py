@@ -154,4 +154,5 @@ def _replace(lines: list[str], document: Document, text: str) -> None:
 def _alike(lines: list[str], margin: str, neighbour: str) -> list[str]:
     """Returns the lines indented by ``margin``, with the line ending (LF or CRLF) of ``neighbour``."""
     end = "\r" if neighbour.endswith("\r") else ""
-    return [f"{margin if line else ''}{line}{end}" for line in lines]
+    indented = [margin + line if line else "" for line in lines]
+    return [line + end for line in indented]

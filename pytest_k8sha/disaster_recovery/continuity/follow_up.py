@@ -203,34 +203,38 @@ class _Tracker:
 
 
 def _improvement(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
-    """Returns the improvement for a finding. To close it, a drill needs the same faults, and the step or limit that the
-    finding is about."""
-    plan = drill.plan
-    objective = drill.objectives.get(finding.subject)
-    faults = {event.step for event in drill.events if event.kind == "fault"}
-    steps = [
-        step.name
-        for step in drill.steps.values()
-        if step.id in faults or step.name == finding.subject
-    ]
+    """Returns the improvement for a finding."""
     return {
         "title": finding.text,
-        "source": f"drill {plan.name} of {drill.started.date()}",
+        "source": f"drill {drill.plan.name} of {drill.started.date()}",
         "description": finding.remedy,
         "priority": finding.severity,
         "status": "open",
-        "assignee": finding.owner or plan.people.owner,
+        "assignee": finding.owner or drill.plan.people.owner,
         "created_at": str(drill.started.date()),
         "estimated_completion": str(finding.due or ""),
-        "verify_by": {
-            "drill": plan.name,
-            "finding": finding.subject,
-            "clusters": list(plan.clusters),
-            "uids": sorted(cluster_uids(drill)),
-            "objectives": {objective.name: objective.limit} if objective else {},
-            "steps": list(dict.fromkeys(steps)),
-            "after": drill.started.isoformat(),
-        },
+        "verify_by": _verify_by(drill, finding),
+    }
+
+
+def _verify_by(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
+    """Returns what a drill needs to close a finding: the same faults, and the step or limit that it is about."""
+    faults = {event.step for event in drill.events if event.kind == "fault"}
+    steps = []
+    for step in drill.steps.values():
+        is_needed = step.id in faults or step.name == finding.subject
+        if is_needed and step.name not in steps:
+            steps.append(step.name)
+
+    objective = drill.objectives.get(finding.subject)
+    return {
+        "drill": drill.plan.name,
+        "finding": finding.subject,
+        "clusters": list(drill.plan.clusters),
+        "uids": sorted(cluster_uids(drill)),
+        "objectives": {objective.name: objective.limit} if objective else {},
+        "steps": steps,
+        "after": drill.started.isoformat(),
     }
 
 

@@ -45,37 +45,52 @@ def outdated(tracking: Tracking) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
     for name, value in tracking.metrics.items():
         figure = figures.get(name)
         if isinstance(figure, Counter):
-            counts = value if isinstance(value, dict) else {}
-            keys = {plain_text(key): key for key in (*figure, *counts)} if counts else {}
-            for text, key in keys.items():
-                count = _corrected(counts.get(key, 0), figure[text])
-                if count != counts.get(key, 0):
-                    yield ("metrics", name, key), counts.get(key, 0), count
-        elif figure is not None and (new := _corrected(value, figure)) != value:
-            yield ("metrics", name), value, new
+            yield from _outdated_counts(name, value, figure)
+        elif figure is not None:
+            corrected = _corrected(value, figure)
+            if corrected != value:
+                yield ("metrics", name), value, corrected
+
+
+def _outdated_counts(
+    name: str, stored: Any, counts: Counter[str]
+) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
+    """Like `outdated`, for a metric with a count for each category or priority."""
+    if not stored or not isinstance(stored, dict):
+        return
+
+    # The file's own spelling of a key comes last, so it is kept.
+    keys = {plain_text(key): key for key in (*counts, *stored)}
+    for text, key in keys.items():
+        value = stored.get(key, 0)
+        corrected = _corrected(value, counts[text])
+        if corrected != value:
+            yield ("metrics", name, key), value, corrected
 
 
 def _figures(improvements: Sequence[Improvement]) -> dict[str, Any]:
-    """Computes the metrics by name. A value is None if there is no data for it."""
-    categories = (plain_text(improvement.category) for improvement in improvements)
-    statuses = Counter(improvement.status for improvement in improvements)
-    days = [
-        (improvement.completed_at - improvement.created_at).days
-        for improvement in improvements
-        if improvement.status == "completed" and improvement.completed_at and improvement.created_at
-    ]
-    return {
+    """Computes the metrics by name. A metric is left out if there is no data for it."""
+    statuses = Counter(entry.status for entry in improvements)
+    categories = [plain_text(entry.category) for entry in improvements]
+    figures: dict[str, Any] = {
         "total_improvements": len(improvements),
-        **{status.replace("-", "_"): statuses[status] for status in get_args(Status)},
-        "completion_rate": 100 * statuses["completed"] / len(improvements)
-        if improvements
-        else None,
-        "by_category": Counter(filter(None, categories)),
-        "by_priority": Counter(
-            improvement.priority for improvement in improvements if improvement.priority
-        ),
-        "average_completion_time": sum(days) / len(days) if days else None,
+        "by_category": Counter(category for category in categories if category),
+        "by_priority": Counter(entry.priority for entry in improvements if entry.priority),
     }
+    for status in get_args(Status):
+        figures[status.replace("-", "_")] = statuses[status]
+
+    if improvements:
+        figures["completion_rate"] = 100 * statuses["completed"] / len(improvements)
+
+    days = []
+    for entry in improvements:
+        if entry.status == "completed" and entry.completed_at and entry.created_at:
+            days.append((entry.completed_at - entry.created_at).days)
+    if days:
+        figures["average_completion_time"] = sum(days) / len(days)
+
+    return figures
 
 
 def _corrected(value: Any, figure: float) -> Any:

@@ -106,28 +106,26 @@ def _may_have_failed(run: DrillResult) -> bool:
 
 def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness]:
     """Returns the services in recovery order: dependencies first, then by priority and RTO."""
-    entries = [
-        Readiness(
-            service,
-            opened.content,
-            [run for run in runs if run.plan.service == service.name],
-            today,
-        )
-        for opened in files.impact_analyses
-        for service in opened.content.services
-    ]
+    entries = []
+    for opened in files.impact_analyses:
+        for service in opened.content.services:
+            drills = [run for run in runs if run.plan.service == service.name]
+            entries.append(Readiness(service, opened.content, drills, today))
+
+    # A service without a priority comes last.
     entries.sort(key=lambda entry: (entry.service.priority or float("inf"), entry.service.rto))
     ordered: dict[int, Readiness] = {}
 
-    def visit(entry: Readiness) -> None:
-        if id(entry) not in ordered:
-            for other in entries:
-                if other.bia is entry.bia and other.service.name in entry.service.dependencies:
-                    visit(other)
-            ordered[id(entry)] = entry
+    def add_after_dependencies(entry: Readiness) -> None:
+        if id(entry) in ordered:
+            return
+        for other in entries:
+            if other.bia is entry.bia and other.service.name in entry.service.dependencies:
+                add_after_dependencies(other)
+        ordered[id(entry)] = entry
 
     for entry in entries:
-        visit(entry)
+        add_after_dependencies(entry)
     return list(ordered.values())
 
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from datetime import date
 
     from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.disaster_recovery.continuity.documents import Document
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.disaster_recovery.continuity.incidents import Log
     from pytest_k8sha.disaster_recovery.continuity.schedule import Schedule
@@ -31,61 +32,73 @@ def contradictions(
     files: Files, today: date, runs: Sequence[DrillResult] = ()
 ) -> list[FileProblem]:
     """Returns the inconsistencies with file, line and field, in file order."""
-    problems: list[FileProblem] = []
     schedules = [opened.content for opened in files.schedules]
-    services = [service for opened in files.impact_analyses for service in opened.content.services]
     improvements = {entry.id: entry for entry in files.improvements}
+    services: list[Service] = []
     for analysis in files.impact_analyses:
-        rules = [
-            _objectives(analysis.content),
-            _scenarios(analysis.content),
-            _backups(analysis.content),
-        ]
+        services += analysis.content.services
+
+    problems: list[FileProblem] = []
+
+    def report(document: Document, found: Problems) -> None:
+        for field, message in found:
+            problems.append(document.problem(field, message))
+
+    for analysis in files.impact_analyses:
+        report(analysis.document, _objectives(analysis.content))
+        report(analysis.document, _scenarios(analysis.content))
+        report(analysis.document, _backups(analysis.content))
         if schedules:
-            rules.append(_without_drill(analysis.content, schedules, runs, today))
-        problems += [analysis.document.problem(*problem) for rule in rules for problem in rule]
+            report(analysis.document, _without_drill(analysis.content, schedules, runs, today))
 
     for calendar in files.schedules:
-        rules = [_quarters(calendar.content), _services(calendar.content, services)]
-        problems += [calendar.document.problem(*problem) for rule in rules for problem in rule]
+        report(calendar.document, _quarters(calendar.content))
+        report(calendar.document, _services(calendar.content, services))
 
     for tracking in files.trackings:
-        rules = [_improvements(tracking.content, improvements, today), _metrics(tracking.content)]
-        problems += [tracking.document.problem(*problem) for rule in rules for problem in rule]
+        report(tracking.document, _improvements(tracking.content, improvements, today))
+        report(tracking.document, _metrics(tracking.content))
 
     for log in files.logs:
-        problems += [
-            log.document.problem(*problem) for problem in _incidents(log.content, services, files)
-        ]
+        report(log.document, _incidents(log.content, services, files))
+
     return problems
 
 
 def unproved(files: Files, history: History) -> list[FileProblem]:
-    """Reports improvements whose verification the records do not confirm, unless `contradictions` reports them."""
-    return [
-        opened.document.problem(
-            ("improvements", index, "verification"), f"{entry.id} is completed, and {doubt}"
-        )
-        for opened in files.trackings
-        for index, entry in enumerate(opened.content.improvements)
-        if entry.status == "completed" and entry.verification and entry.verification.passed
-        if (entry.record_heads or not entry.verify_by) and (doubt := proof.doubt(entry, history))
-    ]
+    """Reports improvements whose verification the records do not confirm."""
+    problems = []
+    for opened in files.trackings:
+        for index, entry in enumerate(opened.content.improvements):
+            # `contradictions` reports a verification that is missing, failed, or names no record.
+            is_verified = entry.verification and entry.verification.passed
+            if entry.status != "completed" or not is_verified:
+                continue
+            if entry.verify_by and not entry.record_heads:
+                continue
+
+            doubt = proof.doubt(entry, history)
+            if doubt:
+                field = ("improvements", index, "verification")
+                message = f"{entry.id} is completed, and {doubt}"
+                problems.append(opened.document.problem(field, message))
+    return problems
 
 
 def unread(files: Files) -> list[FileProblem]:
     """Reports the lists that are ignored because their document is of another type."""
     documents = [opened.document for opened in files.impact_analyses]
-    documents += [opened.document for opened in files.schedules] + [
-        opened.document for opened in files.trackings
-    ]
-    return [
-        document.problem(
-            (key,), "is not read here; move it into a file or a YAML document of its own"
-        )
-        for document in documents
-        for key in [key for key in KEYS if key in document.data][1:]
-    ]
+    documents += [opened.document for opened in files.schedules]
+    documents += [opened.document for opened in files.trackings]
+
+    message = "is not read here; move it into a file or a YAML document of its own"
+    problems = []
+    for document in documents:
+        # The first of these keys decides the type of the document.
+        keys = [key for key in KEYS if key in document.data]
+        for key in keys[1:]:
+            problems.append(document.problem((key,), message))
+    return problems
 
 
 def unknown_recoveries(files: Files) -> list[FileProblem]:
@@ -171,27 +184,23 @@ def _backups(bia: Bia) -> Problems:
 def _without_drill(
     bia: Bia, schedules: list[Schedule], runs: Sequence[DrillResult], today: date
 ) -> Problems:
-    drills = [
-        drill
-        for schedule in schedules
-        for _, drill in schedule.drills()
-        if drill.date.year == today.year
-    ]
-    reason = (
-        f"no drill of {today.year} names it; list it under `services` of the drill that covers it"
-        if drills
-        else f"no drill is planned for {today.year}"
-    )
+    """Yields the critical services for which this year has neither a planned drill nor a run."""
+    drills = []
+    for schedule in schedules:
+        drills += [drill for _, drill in schedule.drills() if drill.date.year == today.year]
+
+    if drills:
+        reason = f"no drill of {today.year} names it; list it under `services` of the drill that covers it"
+    else:
+        reason = f"no drill is planned for {today.year}"
+
     names = [service.name for service in bia.services]
-    drilled = {
-        run.plan.service for run in runs if run.started.year == today.year and carried_out(run)
-    }
+    this_year = [run for run in runs if run.started.year == today.year]
+    drilled = {run.plan.service for run in this_year if carried_out(run)}
     for position, service in enumerate(bia.services):
-        if service.name in drilled:
+        if service.criticality != "critical" or service.name in drilled:
             continue
-        if service.criticality == "critical" and not any(
-            drill.covers(service.name, names) for drill in drills
-        ):
+        if not any(drill.covers(service.name, names) for drill in drills):
             yield ("services", position, "name"), f"{service.name} is critical, and {reason}"
 
 

@@ -185,10 +185,8 @@ class ConcurrentWrites:
 
     def _writers(self) -> list[MemberWrites]:
         """Returns the members and endpoints that have acknowledged a write."""
-        writers = (*self.members, *map(self.writes_of, self.clients))
-        return [
-            writer for writer in writers if any(a.outcome is Outcome.OK for a in writer.attempts())
-        ]
+        endpoints = [self.writes_of(client) for client in self.clients]
+        return [writer for writer in self.members + endpoints if _has_acknowledged(writer)]
 
     def _written_tables(self) -> list[str]:
         return [writer.place for writer in self._writers()]
@@ -229,7 +227,7 @@ class ConcurrentWrites:
             for member in self.members:
                 if member.name == self.leader:
                     count = len(member.taken())
-                    assert count >= MIN_WRITES, (  # noqa: S101  # noqa: S101
+                    assert count >= MIN_WRITES, (  # noqa: S101
                         f"{member.name} is the leader, and accepted {count} writes"
                     )
                 else:
@@ -247,14 +245,13 @@ class ConcurrentWrites:
         that is not ``down`` has acknowledged such a write. Gives up without an error after ``within`` seconds."""
 
         def all_answered() -> bool:
-            acknowledged = any(write.invoked > since for write in self.taken())
-            acknowledged &= all(
-                client.endpoint.name in down or client.has_written(since) for client in self.clients
-            )
-            return acknowledged and all(
-                any(a.invoked > since and _answered(a) for a in member.attempts())
-                for member in self.members
-            )
+            if not any(write.invoked > since for write in self.taken()):
+                return False
+
+            clients = [client for client in self.clients if client.endpoint.name not in down]
+            if not all(client.has_written(since) for client in clients):
+                return False
+            return all(_has_responded(member, since) for member in self.members)
 
         wait_at_most(all_answered, goal="every member has responded", timeout=within)
 
@@ -286,10 +283,7 @@ class ConcurrentWrites:
 
     def has_responded(self, since: float) -> bool:
         """Whether the original leader has acknowledged or refused a write that was sent after ``since``."""
-        return any(
-            attempt.invoked > since and _answered(attempt)
-            for attempt in self._original_leader.attempts()
-        )
+        return _has_responded(self._original_leader, since)
 
     @property
     def _original_leader(self) -> MemberWrites:
@@ -308,32 +302,28 @@ class ConcurrentWrites:
         The outage began no later than the first failure on the old leader, and ended no earlier than the last rejection
         by the new one. An outage that lasted until the writes stopped has no upper bound.
         """
-        writers, writes = writers or self.members, self.taken(writers)
-        pairs = [(a, b) for a, b in pairwise(writes) if b.settled > since]
-        if not pairs:
+        writes = self.taken(writers)
+        gaps = [(before, after) for before, after in pairwise(writes) if after.settled > since]
+        if not gaps:
             return None
 
-        before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)
-        failures = {
-            m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in writers
-        }
+        before, after = max(gaps, key=lambda gap: gap[1].settled - gap[0].invoked)
+        longest = after.settled - before.invoked
+
+        failures = {writer.name: _failures(writer) for writer in writers or self.members}
         failed = [a.settled or 0.0 for a in failures[before.member] if a.invoked > before.invoked]
         refused = [a.invoked for a in failures[after.member] if a.invoked < after.invoked]
-        longest = after.settled - before.invoked
-        lower_bound = max(refused) - min(failed) if refused and failed else 0.0
-        last = writes[-1]
-        failing = [a for a in failures[last.member] if a.invoked > last.invoked]
-        if failing:
-            return Interval(
-                max(
-                    0.0,
-                    min(lower_bound, longest),
-                    failing[-1].invoked - (failing[0].settled or 0.0),
-                ),
-                inf,
-            )
+        shortest = 0.0
+        if failed and refused:
+            shortest = max(refused) - min(failed)
 
-        return Interval(min(max(0.0, lower_bound), longest), longest)
+        last = writes[-1]
+        still_failing = [a for a in failures[last.member] if a.invoked > last.invoked]
+        if still_failing:
+            so_far = still_failing[-1].invoked - (still_failing[0].settled or 0.0)
+            return Interval(max(0.0, min(shortest, longest), so_far), inf)
+
+        return Interval(min(max(0.0, shortest), longest), longest)
 
     def lost(self, inject: Interval) -> dict[str, Loss]:
         """Returns the loss among the writes that each member or endpoint acknowledged, by name. Omits those that
@@ -428,3 +418,15 @@ class ConcurrentWrites:
 
 def _answered(attempt: Attempt) -> bool:
     return attempt.outcome is not Outcome.INFO
+
+
+def _has_responded(member: MemberWrites, since: float) -> bool:
+    return any(attempt.invoked > since and _answered(attempt) for attempt in member.attempts())
+
+
+def _has_acknowledged(writer: MemberWrites) -> bool:
+    return any(attempt.outcome is Outcome.OK for attempt in writer.attempts())
+
+
+def _failures(writer: MemberWrites) -> list[Attempt]:
+    return [attempt for attempt in writer.attempts() if attempt.outcome is not Outcome.OK]

@@ -10,11 +10,12 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.clusters.kube.objects import controller, labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError, RequestError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.databases.engine import (
@@ -44,13 +45,42 @@ _Listings = dict[tuple[str, str, str], frozenset[str]]
 
 
 @dataclass(frozen=True)
-class _Found:
+class _ServerPod:
     """A pod that runs a server. ``status`` is None if the server could not be asked."""
 
     pod: Object
     container: str
     processes: frozenset[str]
     status: Status | None
+
+    @property
+    def name(self) -> str:
+        return name_of(self.pod)
+
+    @property
+    def namespace(self) -> str:
+        return _key(self.pod)[0]
+
+    @property
+    def controller(self) -> str:
+        return group_of(self.pod)
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether the server takes part in elections without holding data, such as an arbiter."""
+        return self.status is not None and not self.status.holds_data
+
+    @property
+    def is_delayed(self) -> bool:
+        return bool(self.status and self.status.delayed)
+
+    @property
+    def shard(self) -> str:
+        return self.status.shard if self.status else ""
+
+    @property
+    def identifiers(self) -> set[str]:
+        return set(self.status.identifiers) if self.status else set()
 
 
 def describe() -> list[str]:
@@ -72,41 +102,51 @@ def discover(
     Without ``namespaces``, all but the system namespaces are searched. A server that does not respond still counts, so
     that the checks report it.
     """
-    resource = cluster.resource("v1", "Pod")
     engines = {engine.name: engine for engine in DATABASE_ENGINES}
-    listed = (
-        [pod for name in sorted(namespaces) for pod in resource.list(name)]
-        if namespaces
-        else resource.list()
-    )
-    pods = [pod for pod in listed if _may_be_member(pod)]
+    pods = [pod for pod in _list_pods(cluster, namespaces) if _may_be_member(pod)]
+
+    # The plan's entries come first, so that their pods do not form a second database.
     databases = []
     assigned = set(excluded)
     for entry in entries:
-        if not namespaces or entry.namespace in namespaces:
-            local_pods = (pod for pod in pods if _key(pod)[0] == entry.namespace)
-            selected = [
-                pod for pod in local_pods if entry.selector.items() <= labels_of(pod).items()
-            ]
-            assigned |= set(map(_key, selected))
-            databases += _named_databases(cluster, engines[entry.engine], entry, selected)
+        if namespaces and entry.namespace not in namespaces:
+            continue
+        selected = [pod for pod in pods if _selects(entry, pod)]
+        assigned.update(_key(pod) for pod in selected)
+        databases += _named_databases(cluster, engines[entry.engine], entry, selected)
 
-    pods = [
-        pod for pod in pods if _key(pod) not in assigned and is_judged(_key(pod)[0], namespaces)
-    ]
+    unassigned = [pod for pod in pods if _key(pod) not in assigned]
+    judged = [pod for pod in unassigned if is_judged(pod["metadata"]["namespace"], namespaces)]
     listings: _Listings = {}
     for engine in engines.values():
-        servers = _examine(cluster, engine, pods, None, listings)
-        for namespace in sorted({_key(server.pod)[0] for server in servers}):
-            local = [server for server in servers if _key(server.pod)[0] == namespace]
-            for in_plan in (
-                db for db in databases if (db.engine, db.namespace) == (engine, namespace)
-            ):
-                in_plan.voters |= {
-                    name_of(s.pod) for s in local if s.status and not s.status.holds_data
-                }
+        servers = _examine(cluster, engine, judged, None, listings)
+        by_namespace = grouped((server.namespace, server) for server in servers)
+        for namespace, local in sorted(by_namespace.items()):
+            # The selector of an entry may leave out the voters of its database.
+            voters = {server.name for server in local if server.is_voter}
+            for database in databases:
+                if database.engine == engine and database.namespace == namespace:
+                    database.voters |= voters
+
             databases += _databases(cluster, engine, local, None)
     return databases
+
+
+def _list_pods(cluster: Cluster, namespaces: Collection[str]) -> list[Object]:
+    resource = cluster.resource("v1", "Pod")
+    if not namespaces:
+        return resource.list()
+
+    pods = []
+    for namespace in sorted(namespaces):
+        pods += resource.list(namespace)
+    return pods
+
+
+def _selects(entry: NamedDatabase, pod: Object) -> bool:
+    if pod["metadata"]["namespace"] != entry.namespace:
+        return False
+    return entry.selector.items() <= labels_of(pod).items()
 
 
 def _key(pod: Object) -> tuple[str, str]:
@@ -145,8 +185,8 @@ def _examine(
     pods: Sequence[Object],
     entry: NamedDatabase | None,
     listings: _Listings,
-) -> list[_Found]:
-    def examine(pod: Object) -> _Found | None:
+) -> list[_ServerPod]:
+    def examine(pod: Object) -> _ServerPod | None:
         candidates = []
         for container in _candidates(engine, pod, entry):
             server = Server(cluster, *_key(pod), container["name"], _login(entry))
@@ -162,7 +202,7 @@ def _examine(
                 status = _status(engine, server)
                 if engine.is_voter and engine.is_voter(container, status):
                     status = Status(primary=False, holds_data=False)
-                candidates.append(_Found(pod, server.container, processes, status))
+                candidates.append(_ServerPod(pod, server.container, processes, status))
                 if status and status.holds_data:
                     return candidates[-1]
 
@@ -233,95 +273,127 @@ def _status(engine: Engine, server: Server) -> Status | None:
 
 
 def _databases(
-    cluster: Cluster, engine: Engine, servers: list[_Found], entry: NamedDatabase | None
+    cluster: Cluster, engine: Engine, servers: list[_ServerPod], entry: NamedDatabase | None
 ) -> list[PodDatabase]:
     """Returns the databases that the servers of one namespace form."""
-    voters = [server for server in servers if server.status and not server.status.holds_data]
-    voter_groups = {group_of(server.pod) for server in voters}
-    members = [
-        s
-        for s in servers
-        if (s.status.holds_data if s.status else group_of(s.pod) not in voter_groups)
-    ]
-    shards = [
-        (server, server.status) for server in members if server.status and server.status.shard
-    ]
-    sharded_groups = {group_of(server.pod) for server, _ in shards}
+    voters = [server for server in servers if server.is_voter]
+    members = _members(servers, voters)
+    sharded_controllers = {server.controller for server in members if server.shard}
+    database_class = engine.database_class or PodDatabase
+
     databases = []
     for group in _groups(members, together=entry is not None):
-        shard = next((server.status.shard for server in group if server.status), "")
-        identifiers = {
-            key for server in group if server.status for key in server.status.identifiers
-        }
-        siblings = [
-            s
-            for s, status in shards
-            if shard and status.shard != shard and status.identifiers & identifiers
-        ]
+        shard = next((server.shard for server in group if server.status), "")
+        other_shards = _other_shards(group, shard, members)
+
         # A server that does not respond has no known shard. The other pods of its controller are not its members.
-        is_partial = bool(shard or entry) or any(
-            group_of(server.pod) in sharded_groups for server in group
-        )
-        database = (engine.database_class or PodDatabase)(
+        may_be_sharded = any(server.controller in sharded_controllers for server in group)
+        only = _names(group) if shard or entry or may_be_sharded else frozenset()
+
+        database = database_class(
             cluster,
             engine,
-            _key(group[0].pod)[0],
+            group[0].namespace,
             entry.name if entry else _name(group),
-            {group_of(server.pod): server.container for server in group},
-            only=frozenset(name_of(server.pod) for server in group if is_partial),
+            {server.controller: server.container for server in group},
+            only=only,
             shard=shard,
             login=_login(entry),
-            voters=frozenset(name_of(server.pod) for server in (*voters, *siblings)),
-            processes=frozenset(name for server in group for name in server.processes),
-            failover=entry.failover if entry else None,
-            rpo=entry.rpo if entry else 0.0,
-            wait_for_replicas=entry.wait_for_replicas if entry else 0,
-            in_plan=entry is not None,
-            named_endpoints=entry.endpoints if entry else None,
-            clients_reconnect=bool(entry and entry.clients_reconnect),
-            prevents=frozenset(entry.prevents if entry else ()),
-            delayed=frozenset(
-                name_of(server.pod) for server in group if server.status and server.status.delayed
-            ),
+            voters=_names(voters + other_shards),
+            processes=frozenset().union(*(server.processes for server in group)),
+            delayed=_names(server for server in group if server.is_delayed),
+            **_plan_settings(entry),
         )
         databases.append(database)
+
     return sorted(databases, key=str)
 
 
-def _groups(servers: list[_Found], *, together: bool) -> list[list[_Found]]:
+def _members(servers: list[_ServerPod], voters: list[_ServerPod]) -> list[_ServerPod]:
+    """Returns the servers that hold data. One that does not respond counts, unless its controller runs voters."""
+    voter_controllers = {server.controller for server in voters}
+    members = []
+    for server in servers:
+        if server.is_voter:
+            continue
+        if server.status or server.controller not in voter_controllers:
+            members.append(server)
+    return members
+
+
+def _other_shards(
+    group: list[_ServerPod], shard: str, members: list[_ServerPod]
+) -> list[_ServerPod]:
+    """Returns the servers of the other shards of a sharded database. They vote on this shard's failover."""
+    if not shard:
+        return []
+
+    identifiers = set().union(*(server.identifiers for server in group))
+    others = [server for server in members if server.shard not in {"", shard}]
+    return [server for server in others if server.identifiers & identifiers]
+
+
+def _names(servers: Iterable[_ServerPod]) -> frozenset[str]:
+    return frozenset(server.name for server in servers)
+
+
+def _plan_settings(entry: NamedDatabase | None) -> dict[str, Any]:
+    """Returns the arguments of `PodDatabase` that only the plan can give."""
+    if entry is None:
+        return {}
+    return {
+        "in_plan": True,
+        "failover": entry.failover,
+        "rpo": entry.rpo,
+        "wait_for_replicas": entry.wait_for_replicas,
+        "named_endpoints": entry.endpoints,
+        "clients_reconnect": bool(entry.clients_reconnect),
+        "prevents": frozenset(entry.prevents),
+    }
+
+
+def _groups(servers: list[_ServerPod], *, together: bool) -> list[list[_ServerPod]]:
+    """Returns the servers of each database. Two servers that share a key belong to the same one."""
+    groups: list[tuple[set[tuple[str, str]], list[_ServerPod]]] = []
+    for server in servers:
+        server_keys = _group_keys(server, together=together)
+
+        # A server may connect several groups that had nothing in common before.
+        keys = set(server_keys)
+        members = []
+        separate = []
+        for group_keys, group_members in groups:
+            if group_keys & server_keys:
+                keys |= group_keys
+                members += group_members
+            else:
+                separate.append((group_keys, group_members))
+        groups = [*separate, (keys, [*members, server])]
+
+    return [members for _, members in groups]
+
+
+def _group_keys(server: _ServerPod, *, together: bool) -> set[tuple[str, str]]:
     """Joins the servers of one shard. Joins others if they have the same controller, even if they do not replicate, or
     if they report a common identifier."""
-    groups: list[tuple[set[tuple[str, str]], list[_Found]]] = []
-    for server in servers:
-        status = server.status
-        keys = (
-            {("identifier", identifier) for identifier in status.identifiers} if status else set()
-        )
-        if status and status.shard:
-            keys = {
-                (f"shard {status.shard}", key)
-                for key in status.identifiers or [group_of(server.pod)]
-            }
-        else:
-            keys.add(("controller", "" if together else group_of(server.pod)))
+    if server.shard:
+        owners = server.identifiers or {server.controller}
+        return {(f"shard {server.shard}", owner) for owner in owners}
 
-        joined = [group for group in groups if group[0] & keys]
-        groups = [group for group in groups if not group[0] & keys]
-        members = [member for _, group in joined for member in group]
-        groups.append((keys.union(*(other for other, _ in joined)), [*members, server]))
-
-    return [candidates for _, candidates in groups]
+    keys = {("identifier", identifier) for identifier in server.identifiers}
+    keys.add(("controller", "" if together else server.controller))
+    return keys
 
 
-def _name(servers: list[_Found]) -> str:
+def _name(servers: list[_ServerPod]) -> str:
     """Returns the controller's name, or what the names of several have in common: ``orders`` for ``orders-primary`` and
     ``orders-read``."""
     names = set()
     for server in servers:
-        name = group_of(server.pod).partition("/")[2]
+        name = server.controller.partition("/")[2]
         suffix = labels_of(server.pod).get("pod-template-hash")
         names.add(name.removesuffix(f"-{suffix}") if suffix else name)
 
-    return posixpath.commonpath([name.replace("-", "/") for name in names]).replace(
-        "/", "-"
-    ) or min(names)
+    # As paths, the names are compared word by word, not letter by letter.
+    common = posixpath.commonpath([name.replace("-", "/") for name in names])
+    return common.replace("/", "-") or min(names)

@@ -10,7 +10,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
-from pytest_k8sha.disaster_recovery.databases.services import READ, WRITE, role_of_name, services_of
+from pytest_k8sha.disaster_recovery.databases.services import (
+    READ,
+    WRITE,
+    DatabaseService,
+    role_of_name,
+    services_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -28,29 +34,36 @@ def endpoints_of(database: PodDatabase) -> list[Endpoint]:
     services = services_of(database)
     namespace = database.namespace
     names = {service.name for service in services}
+
+    endpoints = []
     if database.named_endpoints is not None:
-        addresses = (address.partition(":") for address in database.named_endpoints)
-        return [
-            Endpoint.of_service(n, namespace, int(port), is_proxy=n not in names)
-            for n, _, port in addresses
-        ]
+        for address in database.named_endpoints:
+            name, _, port = address.partition(":")
+            is_proxy = name not in names
+            endpoints.append(Endpoint.of_service(name, namespace, int(port), is_proxy=is_proxy))
+        return endpoints
 
-    for_writes = [
-        service for service in services if service.role == WRITE and not service.has_other_shards
-    ]
-    if not for_writes and any(status.component for status in database.statuses()[0].values()):
-        for_writes = [
-            service for service in services if not service.role and len(service.endpoints) > 1
-        ][:1]
+    for service in _services_for_writes(database, services):
+        endpoints.append(Endpoint.of_service(service.name, namespace, service.port, is_proxy=False))
+    if not database.shard:
+        endpoints += _proxies(database, names)
+        endpoints += database.sentinel_endpoints()
+    return endpoints
 
-    direct = [
-        Endpoint.of_service(service.name, namespace, service.port, is_proxy=False)
-        for service in for_writes
-    ]
-    if database.shard:
-        return direct
 
-    return [*direct, *_proxies(database, names), *database.sentinel_endpoints()]
+def _services_for_writes(
+    database: PodDatabase, services: list[DatabaseService]
+) -> list[DatabaseService]:
+    for_writes = [s for s in services if s.role == WRITE and not s.has_other_shards]
+    if for_writes:
+        return for_writes
+
+    # With several primaries, any Service that leads to several members accepts writes.
+    statuses = database.statuses()[0].values()
+    if not any(status.component for status in statuses):
+        return []
+    balanced = [s for s in services if not s.role and len(s.endpoints) > 1]
+    return balanced[:1]
 
 
 def _as_host(name: str, database: PodDatabase) -> str:
@@ -62,57 +75,58 @@ def _as_host(name: str, database: PodDatabase) -> str:
 
 
 def _proxies(database: PodDatabase, services: set[str]) -> Iterator[Endpoint]:
-    """The client sends the database's password, so a proxy counts only if its configuration names the database or one
-    of its ``services``, and only on a port for the database's protocol."""
-    engine = database.engine
-    namespace = database.namespace
-    members = database.members()
-    mentioned = re.compile(
-        "|".join(_as_host(name, database) for name in (database.name, *services))
-    )
-    pods = [
-        pod
-        for pod in database.cluster.resource("v1", "Pod").list(namespace)
-        if name_of(pod) not in members
-        and any(
-            re.search(engine.proxies, f"{c['name']} {c.get('image')}")
-            for c in pod["spec"]["containers"]
-        )
-    ]
-    config_maps = (
-        {name_of(c): c for c in database.cluster.resource("v1", "ConfigMap").list(namespace)}
-        if pods
-        else {}
-    )
-    pods = [pod for pod in pods if mentioned.search(_configuration(pod, config_maps))]
-    for service in database.cluster.resource("v1", "Service").list(namespace) if pods else []:
-        selector = service["spec"].get("selector")
+    """Yields the endpoints of the proxies in front of the database, only on ports for the database's protocol."""
+    pods = _proxy_pods(database, services)
+    if not pods:
+        return
+
+    database_ports = {database.engine.port, *database.engine.proxy_ports}
+    for service in database.cluster.resource("v1", "Service").list(database.namespace):
         name = name_of(service)
-        if (
-            not selector
-            or role_of_name(name) == READ
-            or not any(selector.items() <= labels_of(p).items() for p in pods)
-        ):
+        selector = service["spec"].get("selector")
+        if not selector or role_of_name(name) == READ:
+            continue
+        if not any(selector.items() <= labels_of(pod).items() for pod in pods):
             continue
 
         for port in service["spec"].get("ports") or []:
-            is_for_database = {port["port"], port.get("targetPort")} & {
-                engine.port,
-                *engine.proxy_ports,
-            }
+            is_for_database = {port["port"], port.get("targetPort")} & database_ports
             if is_for_database and role_of_name(port.get("name", "")) != READ:
-                yield Endpoint.of_service(name, namespace, port["port"], is_proxy=True)
+                yield Endpoint.of_service(name, database.namespace, port["port"], is_proxy=True)
+
+
+def _proxy_pods(database: PodDatabase, services: set[str]) -> list[Object]:
+    """Returns the pods of the database's proxies.
+
+    The client sends the database's password, so a proxy counts only if its configuration names the database or one of
+    its ``services``.
+    """
+    members = database.members()
+    pods = database.cluster.resource("v1", "Pod").list(database.namespace)
+    others = [pod for pod in pods if name_of(pod) not in members]
+    proxies = [pod for pod in others if _runs(pod, database.engine.proxies)]
+    if not proxies:
+        return []
+
+    listed = database.cluster.resource("v1", "ConfigMap").list(database.namespace)
+    config_maps = {name_of(config_map): config_map for config_map in listed}
+    hosts = re.compile("|".join(_as_host(name, database) for name in (database.name, *services)))
+    return [pod for pod in proxies if hosts.search(_configuration(pod, config_maps))]
+
+
+def _runs(pod: Object, pattern: str) -> bool:
+    containers = pod["spec"]["containers"]
+    return any(re.search(pattern, f"{c['name']} {c.get('image')}") for c in containers)
 
 
 def _configuration(pod: Object, config_maps: Mapping[str, Object]) -> str:
     """Returns the labels, commands and variables of a pod, and the ConfigMaps that it refers to, as text."""
-    containers = [
-        [c.get(key) for key in ("command", "args", "env")] for c in pod["spec"]["containers"]
-    ]
-    data = (config_maps.get(name, {}).get("data") or {} for name in config_map_names(pod["spec"]))
-    return "\n".join(
-        [
-            json.dumps([list(labels_of(pod).values()), containers]),
-            *(v for d in data for v in d.values()),
-        ]
-    )
+    containers = []
+    for container in pod["spec"]["containers"]:
+        containers.append([container.get(key) for key in ("command", "args", "env")])
+
+    texts = [json.dumps([list(labels_of(pod).values()), containers])]
+    for name in config_map_names(pod["spec"]):
+        data = config_maps.get(name, {}).get("data") or {}
+        texts += data.values()
+    return "\n".join(texts)

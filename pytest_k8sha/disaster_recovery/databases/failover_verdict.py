@@ -162,6 +162,7 @@ def _judge_split_brain(judge: Judge, case: Case) -> str:
 
 
 def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
+    """Judges the acknowledged writes that are lost or altered. Returns the cell for the report's table."""
     name = _subject(case)
     subject = f"{name}: acknowledged writes"
     try:
@@ -171,44 +172,45 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
         return UNKNOWN
 
     count = sum(len(loss.lost) for loss in losses.values())
-    rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
     altered = any(loss.altered for loss in losses.values())
-    observation = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
+    rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
+
     verdict = Verdict.FAILED if altered or count else Verdict.PASSED
+    observation = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
     if count:
-        mode, setting = (
-            (case.replication.mode, f" ({case.replication.setting})")
-            if case.replication
-            else ("it", "")
-        )
-        writes = f"{count} acknowledged write{'' if count == 1 else 's'}"
-        observation = (
-            f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
-        )
-        if rpo and not altered:
-            windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
-            window = Interval(max(each.lo for each in windows), max(each.hi for each in windows))
-            verdict = thresholds.verdict(window, rpo)
-            observation = f"{observation}; the lost writes span {window} s"
+        observation = f"{_describe_loss(case, count, rpo)}; {observation}"
+
+    # An RPO allows lost writes, but never altered ones.
+    if count and rpo and not altered:
+        windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
+        window = Interval(max(each.lo for each in windows), max(each.hi for each in windows))
+        verdict = thresholds.verdict(window, rpo)
+        observation = f"{observation}; the lost writes span {window} s"
 
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
         judge.inconclusive(subject, f"{observation}: the measurement is too coarse to tell")
     else:
-        rule = "every acknowledged write is still present and unchanged"
-        remedy = case.remedies.data_loss
-        code = "data-altered" if altered else "writes-lost"
         judge.that(
             verdict is Verdict.PASSED,
             subject,
             seen=observation,
-            rule=rule,
-            remedy=remedy,
+            rule="every acknowledged write is still present and unchanged",
+            remedy=case.remedies.data_loss,
             name=name,
-            code=code,
+            code="data-altered" if altered else "writes-lost",
         )
 
-    return f"{count} of {sum(loss.acknowledged for loss in losses.values())}"
+    acknowledged = sum(loss.acknowledged for loss in losses.values())
+    return f"{count} of {acknowledged}"
+
+
+def _describe_loss(case: Case, count: int, rpo: float) -> str:
+    writes = "1 acknowledged write" if count == 1 else f"{count} acknowledged writes"
+    objective = f"the RPO is {rpo:g} s" if rpo else "the RPO is 0"
+    if not case.replication:
+        return f"it lost {writes}; {objective}"
+    return f"{case.replication.mode} lost {writes} ({case.replication.setting}); {objective}"
 
 
 def _judge_services(judge: Judge, case: Case) -> None:

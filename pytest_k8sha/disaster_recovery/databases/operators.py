@@ -56,20 +56,20 @@ def discover(
 ) -> list[Database]:
     """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
     ``extra`` find, and those in the remaining pods. A pod belongs to only one."""
-    managed = [
-        database
-        for operator in registered(extra)
-        for database in operator.discover(cluster, namespaces)
-    ]
+    managed: list[Database] = []
+    for operator in registered(extra):
+        managed += operator.discover(cluster, namespaces)
+
     members = [_member_pods(database) for database in managed]
     discovered = discovery.discover(cluster, namespaces, entries, set().union(*members))
-    assigned = {
-        (database.namespace, member) for database in discovered for member in database.members()
-    }
-    return [
-        *(database for database, pods in zip(managed, members, strict=True) if not pods & assigned),
-        *discovered,
-    ]
+
+    # An entry of the plan may select the pods of an operator's database, and then replaces it.
+    assigned: set[tuple[str, str]] = set()
+    for database in discovered:
+        assigned.update((database.namespace, member) for member in database.members())
+    kept = [db for db, pods in zip(managed, members, strict=True) if not pods & assigned]
+
+    return [*kept, *discovered]
 
 
 def _member_pods(database: Database) -> set[tuple[str, str]]:

@@ -212,15 +212,16 @@ class PodDatabase:
         """Returns the other pods that take part in a failover: the voters, and those that match `Engine.managers`."""
         pattern = self.engine.managers
         members = self.members()
-        return [
-            name
-            for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
-            if (name := pod["metadata"]["name"]) not in members
-            and (
-                name in self.voters
-                or (pattern and re.search(pattern, _programs(pod), re.IGNORECASE))
-            )
-        ]
+
+        managers = []
+        for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
+            name = pod["metadata"]["name"]
+            if name in members:
+                continue
+            is_manager = pattern and re.search(pattern, _programs(pod), re.IGNORECASE)
+            if is_manager or name in self.voters:
+                managers.append(name)
+        return managers
 
     def failover_problem(self) -> str:
         """Returns why what promotes a replica may be unable to do so now, or an empty string."""

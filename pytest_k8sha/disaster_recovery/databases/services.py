@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, controller, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    controller,
+    labels_of,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.core.wait import wait_at_most
 
 if TYPE_CHECKING:
@@ -117,68 +123,105 @@ def classify(
     shards of the same database."""
     members = _by_address(pods)
     shard_addresses = _by_address(other_shards).keys()
-    declared = [
-        p
-        for pod in pods
-        for container in pod["spec"]["containers"]
-        for p in container.get("ports") or []
-    ]
-    targets = {port, *(p["name"] for p in declared if p["containerPort"] == port and p.get("name"))}
+    targets: set[int | str] = {port, *_port_names(pods, port)}
+
     # Any node of a sharded database redirects its clients, so a StatefulSet NAME-leader may hold replicas too.
-    workloads = (
-        {controller(pod).get("name", "") for pod in (*pods, *other_shards)}
-        if other_shards
-        else set()
-    )
+    workloads = set()
+    if other_shards:
+        workloads = {controller(pod).get("name", "") for pod in (*pods, *other_shards)}
     no_roles = {name.rpartition("-")[2] for name in workloads}
+
     matching = []
     for service in services:
         name = name_of(service)
         spec = service["spec"]
-        selector = spec.get("selector") or {}
-        labels = labels_of(service)
-        ports = [
-            p["port"] for p in spec.get("ports") or [] if p.get("targetPort", p["port"]) in targets
-        ]
+        ports = _ports_leading_to(spec, targets)
         if not ports or spec.get("externalName"):
             continue
 
         addresses = _addresses(name, services, slices)
-        selected = _roles(selector, no_roles)
-        labelled = {
-            key: role for key, role in _roles(labels, no_roles).items() if "role" in key.lower()
-        }
-        is_lock = not selector and any(_is_scope(name, pod) for pod in pods)
-        if selector:
-            rest = {key: value for key, value in selector.items() if key not in selected}
-            belongs = _matches(rest, pods) or not (rest or addresses)
-        else:
-            rest = {key: value for key, value in labels.items() if key not in labelled}
-            belongs = is_lock or (not addresses and _matches(rest, pods))
-
-        if not belongs and not addresses & members.keys():
+        leads_to_member = bool(addresses & members.keys())
+        if not leads_to_member and not _is_meant_for(service, pods, addresses, no_roles):
             continue
 
-        roles = [*selected.values(), *labelled.values()]
-        if is_lock or any(
-            "leader" in annotations_of(item) for item in _slices_of(name, slices) if not selector
-        ):
-            roles.append(WRITE)
-        if name not in workloads:
-            roles.append(role_of_name(name))
+        role = _declared_role(service, slices, pods, no_roles)
+        if not role and name not in workloads:
+            role = role_of_name(name)
 
-        endpoints = tuple(
-            sorted({members.get(address, address) for address in addresses - shard_addresses})
+        selector = spec.get("selector") or {}
+        endpoints = {members.get(address, address) for address in addresses - shard_addresses}
+        database_service = DatabaseService(
+            name,
+            role,
+            selects_role=bool(_roles(selector, no_roles)),
+            selector=selector,
+            endpoints=tuple(sorted(endpoints)),
+            has_other_shards=bool(addresses & shard_addresses),
+            port=port if spec.get("clusterIP") == "None" else ports[0],
         )
-        role = next(iter(roles), "")
-        has_other_shards = bool(addresses & shard_addresses)
-        client_port = port if spec.get("clusterIP") == "None" else ports[0]
-        matching.append(
-            DatabaseService(
-                name, role, bool(selected), selector, endpoints, has_other_shards, client_port
-            )
-        )
+        matching.append(database_service)
+
     return matching
+
+
+def _port_names(pods: Sequence[Object], port: int) -> Iterator[str]:
+    for pod in pods:
+        for container in pod["spec"]["containers"]:
+            for declared in container.get("ports") or []:
+                if declared["containerPort"] == port and declared.get("name"):
+                    yield declared["name"]
+
+
+def _ports_leading_to(spec: Object, targets: Collection[int | str]) -> list[int]:
+    ports = spec.get("ports") or []
+    return [port["port"] for port in ports if port.get("targetPort", port["port"]) in targets]
+
+
+def _is_meant_for(
+    service: Object, pods: Sequence[Object], addresses: set[str], no_roles: Collection[str]
+) -> bool:
+    """Whether a Service that leads to no member would lead to one that had the role that it asks for."""
+    selector = service["spec"].get("selector")
+    if selector:
+        rest = _without(selector, _roles(selector, no_roles))
+        # A selector with nothing but a role could be any database's. It counts if it leads nowhere.
+        return _matches(rest, pods) if rest else not addresses
+
+    if _is_lock(service, pods):
+        return True
+
+    rest = _without(labels_of(service), _role_labels(service, no_roles))
+    return not addresses and _matches(rest, pods)
+
+
+def _declared_role(
+    service: Object, slices: Sequence[Object], pods: Sequence[Object], no_roles: Collection[str]
+) -> str:
+    """Returns the role that the selector, the labels or the leader lock of a Service stands for, if any."""
+    selector = service["spec"].get("selector") or {}
+    roles = [*_roles(selector, no_roles).values(), *_role_labels(service, no_roles).values()]
+    if roles:
+        return roles[0]
+    if selector:
+        return ""
+
+    # Without a selector, the primary writes its own address to the Endpoints that hold its lock.
+    own_slices = _slices_of(name_of(service), slices)
+    names_leader = any("leader" in annotations_of(item) for item in own_slices)
+    return WRITE if names_leader or _is_lock(service, pods) else ""
+
+
+def _is_lock(service: Object, pods: Sequence[Object]) -> bool:
+    return any(_is_scope(name_of(service), pod) for pod in pods)
+
+
+def _role_labels(service: Object, no_roles: Collection[str]) -> dict[str, str]:
+    roles = _roles(labels_of(service), no_roles)
+    return {key: role for key, role in roles.items() if "role" in key.lower()}
+
+
+def _without(labels: Mapping[str, str], keys: Collection[str]) -> dict[str, str]:
+    return {key: value for key, value in labels.items() if key not in keys}
 
 
 def role_of_name(name: str) -> str:
@@ -196,21 +239,20 @@ def _slices_of(name: str, slices: Sequence[Object]) -> list[Object]:
 
 def _addresses(name: str, services: Sequence[Object], slices: Sequence[Object]) -> set[str]:
     """Returns the ready addresses of a Service. The cluster IP of another Service stands for that one's addresses."""
-    addresses = {
-        address
-        for item in _slices_of(name, slices)
-        for endpoint in item.get("endpoints") or []
-        if (endpoint.get("conditions") or {}).get("ready") is not False
-        for address in endpoint["addresses"]
-    }
+    addresses = set()
+    for item in _slices_of(name, slices):
+        for endpoint in item.get("endpoints") or []:
+            # An endpoint without the condition counts as ready.
+            if value_at(endpoint, "conditions.ready") is not False:
+                addresses.update(endpoint["addresses"])
+
     siblings = [service for service in services if name_of(service) != name]
     for other in siblings:
-        cluster_ips = addresses & {
-            other["spec"].get("clusterIP"),
-            *(other["spec"].get("clusterIPs") or []),
-        }
+        spec = other["spec"]
+        cluster_ips = addresses & {spec.get("clusterIP"), *(spec.get("clusterIPs") or [])}
         if cluster_ips:
-            addresses = (addresses - cluster_ips) | _addresses(name_of(other), siblings, slices)
+            addresses -= cluster_ips
+            addresses |= _addresses(name_of(other), siblings, slices)
     return addresses
 
 
@@ -237,7 +279,7 @@ def _roles(labels: Mapping[str, str], ignored_values: Collection[str]) -> dict[s
 
 
 def _role(patterns: Mapping[str, str], text: str) -> str:
-    return next(
-        (role for role, pattern in patterns.items() if re.fullmatch(pattern, text, re.IGNORECASE)),
-        "",
-    )
+    for role, pattern in patterns.items():
+        if re.fullmatch(pattern, text, re.IGNORECASE):
+            return role
+    return ""

@@ -302,6 +302,7 @@ def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStat
 
 
 def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Reads the nodes, and the share of their CPU and memory that pods request."""
     capacity: dict[str, Fraction] = defaultdict(Fraction)
     for node in _items(cluster, deadline, "/api/v1/nodes"):
         node_status = node.get("status") or {}
@@ -316,26 +317,29 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
         for resource in ("cpu", "memory"):
             capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
 
-    pods = _items(
-        cluster,
-        deadline,
-        "/api/v1/pods",
-        fieldSelector="status.phase!=Succeeded,status.phase!=Failed",
-    )
-    requests = Counter(
-        request
-        for pod in pods
-        if not is_terminated(pod)
-        for container in pod["spec"].get("containers") or []
-        for request in (value_at(container, "resources.requests") or {}).items()
-    )
-    used: dict[str, Fraction] = defaultdict(Fraction)
-    for (resource, text), count in requests.items():
-        used[resource] += count * parse(text)
-
+    requested = _requested(cluster, deadline)
     status.share = {
-        resource: float(used[resource] / total) for resource, total in capacity.items() if total
+        name: float(requested[name] / total) for name, total in capacity.items() if total
     }
+
+
+def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction]:
+    """Returns the sum of the requests of all containers, by resource."""
+    unfinished = "status.phase!=Succeeded,status.phase!=Failed"
+
+    # Most containers request one of a few quantities, so each is counted first, and parsed once.
+    counts: Counter[tuple[str, str]] = Counter()
+    for pod in _items(cluster, deadline, "/api/v1/pods", fieldSelector=unfinished):
+        if is_terminated(pod):
+            continue
+        for container in pod["spec"].get("containers") or []:
+            requests = value_at(container, "resources.requests") or {}
+            counts.update(requests.items())
+
+    requested: dict[str, Fraction] = defaultdict(Fraction)
+    for (resource, quantity), count in counts.items():
+        requested[resource] += count * parse(quantity)
+    return requested
 
 
 def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:

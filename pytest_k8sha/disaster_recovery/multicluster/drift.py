@@ -14,8 +14,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.identity import DuplicateCluster
-from pytest_k8sha.clusters.identity import duplicates as twins
+from pytest_k8sha.clusters.identity import duplicates as duplicate_names
 from pytest_k8sha.clusters.kube.normalize import built_in, differences, normal, skipped
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.add_ons import DriftRule
 from pytest_k8sha.core.errors import (
     ApiError,
@@ -61,15 +62,20 @@ UNORDERED = frozenset(
 """Other lists whose order does not matter."""
 
 USUAL = (
-    *(("apps/v1", kind) for kind in ("Deployment", "StatefulSet", "DaemonSet")),
+    ("apps/v1", "Deployment"),
+    ("apps/v1", "StatefulSet"),
+    ("apps/v1", "DaemonSet"),
     ("batch/v1", "CronJob"),
-    *(
-        ("v1", kind)
-        for kind in ("ConfigMap", "Service", "ServiceAccount", "ResourceQuota", "LimitRange")
-    ),
-    *(("networking.k8s.io/v1", kind) for kind in ("Ingress", "NetworkPolicy")),
+    ("v1", "ConfigMap"),
+    ("v1", "Service"),
+    ("v1", "ServiceAccount"),
+    ("v1", "ResourceQuota"),
+    ("v1", "LimitRange"),
+    ("networking.k8s.io/v1", "Ingress"),
+    ("networking.k8s.io/v1", "NetworkPolicy"),
     ("policy/v1", "PodDisruptionBudget"),
-    *(("rbac.authorization.k8s.io/v1", kind) for kind in ("Role", "RoleBinding")),
+    ("rbac.authorization.k8s.io/v1", "Role"),
+    ("rbac.authorization.k8s.io/v1", "RoleBinding"),
 )
 """The kinds that are compared by default: those of applications. Secrets are not read."""
 
@@ -224,77 +230,107 @@ def gather(
     A kind that only some clusters serve is a difference: the others have no such objects. A second name for one cluster
     is reported as a problem. ``optional`` are (API group, kind) that no cluster has to serve.
     """
-    unreadable: dict[tuple[str, str], str] = {}
+    reader = _Reader(kinds, optional, namespace, labels)
+    reads = {name: partial(reader.read, cluster) for name, cluster in clusters.items()}
+    answers = at_once(reads, timeout)
 
-    def read_optional(cluster: Cluster) -> Iterator[Object]:
-        for kind in cluster.client.discovery.preferred if optional else ():
-            if (kind.group, kind.kind) in optional:
-                try:
-                    listed = cluster.resource(kind.api_version, kind.kind).list(
-                        namespace, labels=labels or None
-                    )
-                except ApiError as error:
-                    unreadable[kind.group, kind.kind] = f"cluster {cluster.name}: {error}"
-                    continue
+    listings = {}
+    for name in clusters:
+        answer = answers.get(name)
+        if isinstance(answer, _Listing):
+            listings[name] = answer
 
-                # Clusters may prefer different versions of a kind.
-                yield from (
-                    {**obj, "apiVersion": f"{kind.group}/*"} for obj in listed if not skipped(obj)
-                )
+    duplicates = duplicate_names({name: listing.uid for name, listing in listings.items()})
+    unserved = list(kinds)
+    for listing in listings.values():
+        unserved = [kind for kind in unserved if kind in listing.absent]
 
-    def read_cluster(
-        cluster: Cluster,
-    ) -> tuple[str, list[Object], dict[tuple[str, str], NotEvaluated]] | K8shaError:
-        objects: list[Object] = []
-        absent = {}
-        try:
-            uid = str(cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"])
-            for version, kind in kinds:
-                try:
-                    listed = cluster.resource(version, kind).list(namespace, labels=labels or None)
-                    objects += [obj for obj in listed if not skipped(obj)]
-                except NotEvaluated as error:
-                    why = cluster.client.discovery.unavailable.get(version)
-                    if why:
-                        message = f"cannot determine whether {cluster.name} serves {version} {kind}: {why}"
-                        raise RequestError(message) from error
-                    absent[version, kind] = error
-            objects += read_optional(cluster)
-        except K8shaError as error:
-            return error
-        return uid, objects, absent
-
-    answered = at_once(
-        {name: partial(read_cluster, cluster) for name, cluster in clusters.items()}, timeout
-    )
-    timeout_message = (
-        f"did not answer within {timeout:g} s; its credential plugin may be waiting for a login"
-    )
-    answers = {
-        name: answered.get(name) or RequestError(f"cluster {name} {timeout_message}")
-        for name in clusters
-    }
-    reading = Reading(skipped=dict(unreadable))
-    duplicates = twins(
-        {name: answer[0] for name, answer in answers.items() if isinstance(answer, tuple)}
-    )
-    lacking = [answer[2] for answer in answers.values() if isinstance(answer, tuple)]
-    unserved = [kind for kind in kinds if all(kind in absent for absent in lacking)]
-    for name, answer in answers.items():
-        if isinstance(answer, K8shaError):
+    reading = Reading(skipped=dict(reader.unreadable))
+    left_out = {(f"{group}/*", kind) for group, kind in reading.skipped}
+    for name in clusters:
+        answer = answers.get(name)
+        if answer is None:
+            reading.problems[name] = RequestError(
+                f"cluster {name} did not answer within {timeout:g} s; "
+                "its credential plugin may be waiting for a login"
+            )
+        elif isinstance(answer, K8shaError):
             reading.problems[name] = answer
         elif isinstance(answer, Exception):
             raise answer
         elif name in duplicates:
             reading.problems[name] = DuplicateCluster(name, duplicates[name])
         elif unserved:
-            reading.problems[name] = answer[2][unserved[0]]
+            reading.problems[name] = answer.absent[unserved[0]]
         else:
-            left_out = {(f"{group}/*", kind) for group, kind in reading.skipped}
             reading.objects[name] = [
-                o for o in answer[1] if (o.get("apiVersion"), o.get("kind")) not in left_out
+                o for o in answer.objects if (o.get("apiVersion"), o.get("kind")) not in left_out
             ]
     return reading
+
+
+@dataclass
+class _Listing:
+    """The objects of one cluster."""
+
+    uid: str
+    """That of the namespace kube-system, which identifies the cluster."""
+    objects: list[Object] = field(default_factory=list)
+    absent: dict[tuple[str, str], NotEvaluated] = field(default_factory=dict)
+    """The kinds that the cluster does not serve."""
+
+
+@dataclass
+class _Reader:
+    """Lists the same objects in each cluster. The arguments are those of `gather`."""
+
+    kinds: Sequence[tuple[str, str]]
+    optional: Sequence[tuple[str, str]]
+    namespace: str
+    labels: str
+    unreadable: dict[tuple[str, str], str] = field(default_factory=dict)
+
+    def read(self, cluster: Cluster) -> _Listing | K8shaError:
+        try:
+            system = cluster.client.get("/api/v1/namespaces/kube-system")
+            listing = _Listing(str(system["metadata"]["uid"]))
+            self._add_required(cluster, listing)
+            if self.optional:
+                self._add_optional(cluster, listing)
+        except K8shaError as error:
+            return error
+        return listing
+
+    def _add_required(self, cluster: Cluster, listing: _Listing) -> None:
+        for version, kind in self.kinds:
+            try:
+                listing.objects += self._list(cluster, version, kind)
+            except NotEvaluated as error:
+                # A group whose discovery failed may still have the kind.
+                reason = cluster.client.discovery.unavailable.get(version)
+                if reason:
+                    raise RequestError(
+                        f"cannot determine whether {cluster.name} serves {version} {kind}: {reason}"
+                    ) from error
+                listing.absent[version, kind] = error
+
+    def _add_optional(self, cluster: Cluster, listing: _Listing) -> None:
+        for kind in cluster.client.discovery.preferred:
+            if (kind.group, kind.kind) not in self.optional:
+                continue
+
+            try:
+                objects = self._list(cluster, kind.api_version, kind.kind)
+            except ApiError as error:
+                self.unreadable[kind.group, kind.kind] = f"cluster {cluster.name}: {error}"
+                continue
+
+            # Clusters may prefer different versions of a kind.
+            listing.objects += [{**obj, "apiVersion": f"{kind.group}/*"} for obj in objects]
+
+    def _list(self, cluster: Cluster, version: str, kind: str) -> list[Object]:
+        objects = cluster.resource(version, kind).list(self.namespace, labels=self.labels or None)
+        return [obj for obj in objects if not skipped(obj)]
 
 
 def read(
@@ -326,35 +362,37 @@ def compare(
     if len(sets) < 2:
         raise UsageError("drift needs at least two clusters to compare", value=", ".join(sets))
 
-    keyed = {
-        name: {Key.of(obj): _sorted(_normalized(obj)) for obj in objects}
-        for name, objects in sets.items()
-    }
+    keyed = {}
+    for name, objects in sets.items():
+        keyed[name] = {Key.of(obj): _sorted(_normalized(obj)) for obj in objects}
     if not any(keyed.values()):
         raise Inconclusive("there is no object to compare in any of the clusters")
 
-    first, *other_clusters = keyed
-    drift: list[Difference] = []
-    for other in other_clusters:
-        for key in sorted({*keyed[first], *keyed[other]}):
-            expected = keyed[first].get(key)
-            actual = keyed[other].get(key)
-            if expected is None or actual is None:
-                drift.append(
-                    Difference(other, first, key, how="missing" if actual is None else "extra")
-                )
-            elif expected != actual:
-                paths = differences(untracked(expected), untracked(actual))
-                drift += [
-                    Difference(other, first, key, how="different", path=path) for path in paths
-                ]
+    reference, *others = keyed
+    drift = []
+    for cluster in others:
+        for difference in _differences(keyed, cluster, reference):
+            if not any(override.covers(difference) for override in overrides):
+                drift.append(difference)
 
-    kept = [
-        difference
-        for difference in drift
-        if not any(override.covers(difference) for override in overrides)
-    ]
-    return kept + [difference for override in overrides for difference in override.broken(keyed)]
+    for override in overrides:
+        drift += override.broken(keyed)
+    return drift
+
+
+def _differences(
+    keyed: Mapping[str, Mapping[Key, Object]], cluster: str, reference: str
+) -> Iterator[Difference]:
+    for key in sorted({*keyed[reference], *keyed[cluster]}):
+        expected = keyed[reference].get(key)
+        actual = keyed[cluster].get(key)
+        if actual is None:
+            yield Difference(cluster, reference, key, how="missing")
+        elif expected is None:
+            yield Difference(cluster, reference, key, how="extra")
+        elif expected != actual:
+            for path in differences(untracked(expected), untracked(actual)):
+                yield Difference(cluster, reference, key, how="different", path=path)
 
 
 def idle(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override]) -> list[Override]:
@@ -394,21 +432,25 @@ def _normalized(obj: Object) -> Object:
     """Normalizes an object, but keeps the node ports that a user set by server-side apply. Those that the server chose
     have no field manager. `normal` cannot do this: it also serves backups, which lack the managers."""
     normalized = normal(obj)
-    if built_in(obj) == "Service":
-        managed = [
-            entry.get("fieldsV1") or {} for entry in obj["metadata"].get("managedFields") or []
-        ]
-        ports = [(fields.get("f:spec") or {}).get("f:ports") or {} for fields in managed]
-        managed_ports = {
-            key for entry in ports for key, fields in entry.items() if "f:nodePort" in fields
-        }
-        for port, port_spec in zip(
-            normalized["spec"].get("ports", ()), obj["spec"].get("ports") or (), strict=True
-        ):
-            key = {"port": port_spec["port"], "protocol": port_spec.get("protocol", "TCP")}
-            if f"k:{json.dumps(key, separators=(',', ':'))}" in managed_ports:
-                port["nodePort"] = port_spec.get("nodePort")
+    if built_in(obj) != "Service":
+        return normalized
+
+    managed = set(_managed_node_ports(obj))
+    ports = normalized["spec"].get("ports", ())
+    for port, original in zip(ports, obj["spec"].get("ports") or (), strict=True):
+        key = {"port": original["port"], "protocol": original.get("protocol", "TCP")}
+        if f"k:{json.dumps(key, separators=(',', ':'))}" in managed:
+            port["nodePort"] = original.get("nodePort")
     return normalized
+
+
+def _managed_node_ports(service: Object) -> Iterator[str]:
+    """Yields the key in ``managedFields`` of each port whose nodePort has a field manager."""
+    for entry in service["metadata"].get("managedFields") or []:
+        ports = value_at(entry, "fieldsV1.f:spec.f:ports") or {}
+        for key, fields in ports.items():
+            if "f:nodePort" in fields:
+                yield key
 
 
 def _sorted(value: Any, field: str = "") -> Any:
@@ -418,22 +460,33 @@ def _sorted(value: Any, field: str = "") -> Any:
     if not isinstance(value, list):
         return value
 
-    # A variable may refer to earlier ones, and then the order matters.
-    has_references = field == "env" and any(
-        "$(" in str(v.get("value", "")) for v in value if isinstance(v, dict)
-    )
-    for keys in () if has_references else KEYED.get(field, ()):
-        if all(isinstance(element, dict) and keys[0] in element for element in value):
-            defaults = {"protocol": "TCP"}  # as in the API server
-            by_key = {
-                ",".join(str(item.get(k, defaults.get(k, ""))) for k in keys): item
-                for item in value
-            }
-            if len(by_key) == len(value):
-                return {f"[{key}]": _sorted(element) for key, element in by_key.items()}
+    by_key = _by_merge_key(value, field)
+    if by_key is not None:
+        return {f"[{key}]": _sorted(element) for key, element in by_key.items()}
 
     elements = [_sorted(element) for element in value]
-    if field not in UNORDERED:
-        return elements
+    if field in UNORDERED:
+        elements.sort(key=partial(json.dumps, sort_keys=True))
+    return elements
 
-    return sorted(elements, key=partial(json.dumps, sort_keys=True))
+
+def _by_merge_key(elements: list[Any], field: str) -> dict[str, Any] | None:
+    """Returns the elements of a list by their merge key; None if they have none that tells them apart."""
+    if not all(isinstance(element, dict) for element in elements):
+        return None
+
+    # A variable may refer to earlier ones, and then the order matters.
+    if field == "env" and any("$(" in str(variable.get("value", "")) for variable in elements):
+        return None
+
+    for keys in KEYED.get(field, ()):
+        if all(keys[0] in element for element in elements):
+            by_key = {_merge_key(element, keys): element for element in elements}
+            if len(by_key) == len(elements):
+                return by_key
+    return None
+
+
+def _merge_key(element: Object, keys: Sequence[str]) -> str:
+    with_defaults = {"protocol": "TCP", **element}  # as in the API server
+    return ",".join(str(with_defaults.get(key, "")) for key in keys)

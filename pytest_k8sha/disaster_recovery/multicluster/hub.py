@@ -7,7 +7,7 @@ that the run owns and journals everything that a trial touches.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Literal
@@ -44,14 +44,13 @@ class Placement:
 
     def patch(self, manifest: Object, cluster: str) -> list[tuple[str, object]]:
         """Returns the JSON pointer and the value of each override of an object in a cluster."""
-        return [
-            (
-                "".join(f"/{step.replace('~', '~0').replace('/', '~1')}" for step in override.path),
-                override.value,
-            )
-            for override in self.overrides
-            if (override.cluster, override.key) == (cluster, Key.of(manifest))
-        ]
+        patch = []
+        for override in self.overrides:
+            if override.cluster == cluster and override.key == Key.of(manifest):
+                steps = [step.replace("~", "~0").replace("/", "~1") for step in override.path]
+                pointer = "".join(f"/{step}" for step in steps)
+                patch.append((pointer, override.value))
+        return patch
 
 
 class HubEngine(ABC):
@@ -156,15 +155,10 @@ class HubEngine(ABC):
         self._create(self.render_rebalance(workload), self._applied)
 
     def status(self) -> Mapping[str, str]:
+        problems: list[str] = []
         try:
-            problems = [
-                f"{Key.of(obj)}: {state['type']} is {state['status']}: "
-                f"{redact_text(state.get('message')) or state.get('reason')}"
-                for obj in self.status_objects()
-                for state in (obj.get("status") or {}).get("conditions") or []
-                if (state["status"] == "True")
-                == any(part in state["type"] for part in ("Error", "Stalled", "Degraded"))
-            ]
+            for obj in self.status_objects():
+                problems += _failed_conditions(obj)
         except K8shaError as error:
             problems = [f"its status cannot be read: {error}"]
         return dict.fromkeys(self.clusters, "; ".join(problems))
@@ -218,3 +212,15 @@ def hub_object(api_version: str, kind: str, name: str, namespace: str, spec: Obj
     """Returns an object with a ``spec``. ``namespace`` is empty for a cluster-scoped kind."""
     metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def _failed_conditions(obj: Object) -> Iterator[str]:
+    """Describes each condition of an object that reports a problem."""
+    status = obj.get("status") or {}
+    for condition in status.get("conditions") or []:
+        # Most conditions should be true, but those that name a problem should not.
+        names_problem = any(word in condition["type"] for word in ("Error", "Stalled", "Degraded"))
+        is_true = condition["status"] == "True"
+        if is_true == names_problem:
+            reason = redact_text(condition.get("message")) or condition.get("reason")
+            yield f"{Key.of(obj)}: {condition['type']} is {condition['status']}: {reason}"

@@ -1,26 +1,23 @@
 """Measures how long a change takes to reach every cluster, whether it arrives exactly, and whether it stays.
 
-The trial applies a ConfigMap and a paused Deployment (so no pod starts) in its own namespace, through the fleet's
+The experiment applies a ConfigMap and a paused Deployment (so no pod starts) in its own namespace, through the fleet's
 engine. It reads them from each cluster directly, because an engine's status proves nothing.
 """
 
 from __future__ import annotations
 
-import hashlib
-import json
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.identity import ClusterSubject, distinct
+from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.kube.normalize import differences, normal
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
-from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -33,13 +30,11 @@ from pytest_k8sha.disaster_recovery.multicluster.engines import (
 from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
-from pytest_k8sha.rules.catalogue import Cause, check
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
-    from pytest_k8sha.rules.judge import Judge
 
 CHANGE_CONTROLS = [
     "SOC2:CC8.1",
@@ -56,14 +51,6 @@ RESPONSE_GRACE = 10.0
 """Seconds past the limit in which an unresponsive cluster may still report whether the change arrived."""
 FIRST_POLL_INTERVAL = 0.05
 """Seconds between the first polls. The interval grows to half a second, which keeps the relative error small."""
-
-_check = partial(
-    check,
-    impact="exercise",
-    controls=CHANGE_CONTROLS,
-    clusters=2,
-    causes=[Cause("changes-not-propagated")],
-)
 
 
 @dataclass(frozen=True)
@@ -176,20 +163,22 @@ class Order:
 def missing(expected: Any, actual: Any, path: str = "") -> str:
     """Returns the first path at which ``actual`` differs from ``expected``. Extra fields are ignored."""
     if isinstance(expected, dict) and isinstance(actual, dict):
-        paths = (
-            missing(field, actual.get(key), f"{path}.{key}".lstrip("."))
-            for key, field in expected.items()
-        )
-        return next(filter(None, paths), "")
+        for key, value in expected.items():
+            difference = missing(value, actual.get(key), f"{path}.{key}".lstrip("."))
+            if difference:
+                return difference
+        return ""
 
     if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
-        paths = (
-            missing(a, b, f"{path}[{n}]")
-            for n, (a, b) in enumerate(zip(expected, actual, strict=True))
-        )
-        return next(filter(None, paths), "")
+        for index, value in enumerate(expected):
+            difference = missing(value, actual[index], f"{path}[{index}]")
+            if difference:
+                return difference
+        return ""
 
-    return "" if expected == actual else path or "the object"
+    if expected == actual:
+        return ""
+    return path or "the object"
 
 
 @contextmanager
@@ -316,7 +305,8 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
             key = Key.of(before)
             now = cluster.resource(before["apiVersion"], key.kind).get(key.name, key.namespace)
             paths = differences(
-                normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks))
+                normal(without_marks(before, result.marks)),
+                normal(without_marks(now, result.marks)),
             )
             if paths:
                 return f"{key} was changed at {', '.join(paths)}"
@@ -344,153 +334,9 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
             result.undone[name] = undone
 
 
-# --- checks ----------------------------------------------------------------------------------------------------------
-
-
-@_check(
-    "FLT-PRO-004",
-    "A deleted object is gone from every cluster within five minutes",
-    severity="medium",
-    why="An object that is left behind keeps serving and costs money.",
-    remedy="Delete it in the cluster that the finding names, and find out why its agent did not.",
-)
-def check_removal(course: PropagationResult, judge: Judge) -> None:
-    judge_arrival(judge, course, ["removal"])
-
-
-@_check(
-    "FLT-PRO-001",
-    "A change reaches every cluster within five minutes",
-    severity="high",
-    why="Until then, a failover sends users to an old version. A cluster that is skipped keeps that version "
-    "indefinitely.",
-    remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
-)
-def judge_arrival(
-    judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")
-) -> None:
-    """Checks that each round reached each cluster within the limit, as observed in that cluster.
-
-    The check submits a ConfigMap and a paused Deployment, which starts no pods, to the federation
-    engine in a temporary namespace. It then updates them, moves replicas from one cluster to
-    another, waits, and deletes them. After each request it polls every cluster directly. Each
-    propagation time is the interval from the last poll without the change to the first poll with
-    it. The report also shows the engine's own status, but the verdict does not depend on it.
-
-    The check fails when a change has not reached a cluster after `propagation.within` (300 s), or
-    when the engine does not know the cluster.
-    """
-    for name in course.strangers:
-        description = f"the engine {course.engine} does not manage it"
-        judge.failed(ClusterSubject(name), seen=description, code="cluster-not-registered")
-
-    for round_name in rounds:
-        for name, arrival in course.rounds[round_name].items():
-            cluster = ClusterSubject(name)
-            subject = Subject(f"{round_name} in {cluster}", cluster)
-            hi = arrival.after.hi if arrival.after.bounded else None
-            judge.measure(
-                str(subject), arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi
-            )
-            description = f"done after {arrival.after} s, {course.limit:g} s allowed"
-            if hi is None:
-                engine_status = course.said[round_name].get(name) or "no problem"
-                description = (
-                    f"not done after {arrival.after.lo:.1f} s, {course.limit:g} s allowed: {arrival.lacks}; "
-                    f"the engine {course.engine} reports: {engine_status}"
-                )
-
-            match arrival.verdict(course.limit):
-                case Verdict.PASSED if (
-                    round_name == "removal" and not course.rounds["creation"][name].after.bounded
-                ):
-                    judge.inconclusive(
-                        subject, "the objects never arrived there, so there was nothing to remove"
-                    )
-                case Verdict.PASSED:
-                    judge.passed(subject, description)
-                case Verdict.FAILED:
-                    judge.failed(
-                        subject,
-                        seen=description,
-                        name=str(cluster),
-                        code=f"propagation-timeout:{round_name}",
-                    )
-                case _:
-                    judge.inconclusive(subject, arrival.problem or description)
-
-
-@_check(
-    "FLT-PRO-002",
-    "Every cluster has exactly the objects that are declared for it",
-    severity="high",
-    why="A cluster with the wrong number of replicas, or with a partially applied change, fails under load.",
-    remedy="Compare the override or the placement of the engine with the object in the cluster that the finding names.",
-)
-def judge_exactness(judge: Judge, course: PropagationResult) -> None:
-    """Checks that the clusters are identical except for their overrides, and that those have the
-    declared values.
-
-    The check fails when a cluster does not get its own override value, or any other field differs.
-    """
-    for name in course.clusters:
-        if name not in course.objects:
-            judge.inconclusive(ClusterSubject(name), "the objects never arrived there")
-
-    stripped = {
-        name: [_unmarked(obj, course.marks) for obj in objects]
-        for name, objects in course.objects.items()
-    }
-    digests = {name: _digest(objects, course.overrides) for name, objects in stripped.items()}
-    judge.table(
-        "digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()]
-    )
-    drifted = drift.compare(stripped, course.overrides) if len(stripped) > 1 else []
-    for name in stripped if len(stripped) > 1 else ():
-        own_drift = [difference for difference in drifted if difference.cluster == name]
-        description = "; ".join(f"{difference.key} {difference.seen}" for difference in own_drift)
-        description = description or "has its overrides, and otherwise matches the others"
-        keys = ",".join(sorted({str(difference.key) for difference in own_drift}))
-        judge.that(not own_drift, ClusterSubject(name), seen=description, code=f"drift:{keys}")
-
-
-@_check(
-    "FLT-PRO-003",
-    "No controller reverts a change that has reached a cluster",
-    severity="high",
-    why="Two controllers that manage the same field undo each other's changes, often unnoticed.",
-    remedy="The managedFields of the object name the last writer; let only one of the controllers manage the object.",
-)
-def judge_steadiness(judge: Judge, course: PropagationResult) -> None:
-    """Checks that no change was reverted after it arrived.
-
-    The check watches a propagated change for `propagation.steady` (5 s).
-    """
-    for name, problem in course.unseen.items():
-        judge.inconclusive(ClusterSubject(name), problem)
-    for name, change in course.undone.items():
-        description = change or f"unchanged for {course.steady:g} s"
-        judge.that(not change, ClusterSubject(name), seen=description, code="change-reverted")
-
-
-def _unmarked(obj: Object, marks: tuple[str, ...]) -> Object:
+def without_marks(obj: Object, marks: tuple[str, ...]) -> Object:
     """Returns a copy without the labels and annotations that the engine adds."""
     meta = dict(obj["metadata"])
     for part in ("labels", "annotations") if marks else ():
         meta[part] = {k: v for k, v in (meta.get(part) or {}).items() if not k.startswith(marks)}
     return {**obj, "metadata": meta}
-
-
-def _digest(objects: Sequence[Object], overrides: Sequence[drift.Override]) -> str:
-    """Returns the SHA-256 of the normalized objects, without the overridden fields."""
-    normalized = [normal(obj) for obj in objects]
-    for obj in normalized:
-        for override in overrides:
-            if override.speaks_of(Key.of(obj)):
-                *parents, last = override.path.split(".")
-                parent = obj
-                for step in parents:
-                    parent = parent.get(step, {})
-                parent.pop(last, None)
-
-    return hashlib.sha256(json.dumps(normalized, sort_keys=True).encode()).hexdigest()

@@ -3,10 +3,8 @@ access."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
-
-from pytest_k8sha.core.grouping import grouped
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus
@@ -50,17 +48,24 @@ def rows(overview: Overview, now: float) -> list[dict[str, str]]:
 def rights(overview: Overview) -> list[dict[str, str]]:
     """Returns each context's permissions: a row per cluster, and a column per resource with the allowed verbs. Empty if
     no cluster reported any."""
-    pairs = (
-        right.split(" ")
-        for right in dict.fromkeys(right for sight in overview.sights for right in sight.rights)
-    )
-    columns = sorted(grouped((kind, verb) for verb, kind in pairs).items())
-    if not columns:
+    verbs_by_kind: dict[str, list[str]] = {}
+    for status in overview.sights:
+        for right in status.rights:
+            verb, kind = right.split(" ")
+            verbs = verbs_by_kind.setdefault(kind, [])
+            if verb not in verbs:
+                verbs.append(verb)
+
+    if not verbs_by_kind:
         return []
-    return [
-        {"cluster": status.name, **{kind: _allowed(status, kind, verbs) for kind, verbs in columns}}
-        for status in overview.sights
-    ]
+
+    table = []
+    for status in overview.sights:
+        row = {"cluster": status.name}
+        for kind, verbs in sorted(verbs_by_kind.items()):
+            row[kind] = _allowed(status, kind, verbs)
+        table.append(row)
+    return table
 
 
 def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
@@ -73,41 +78,52 @@ def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
     return " ".join(filter(allowed.get, verbs)) or "none"
 
 
-def _row(status: ClusterStatus, notes: Sequence[Remark], now: float) -> dict[str, str]:
-    state = "note" if notes else "well"
-    if any(remark.grave for remark in notes):
-        state = "wrong"
+def _row(status: ClusterStatus, remarks: Sequence[Remark], now: float) -> dict[str, str]:
+    cells = _cells(status, now) if status.answers else dict.fromkeys(COLUMNS, "")
+    gravest_first = sorted(remarks, key=lambda remark: not remark.grave)
     return {
         "cluster": status.name,
-        "state": state if status.answers else "no answer",
-        **(dict(_cells(status, now)) if status.answers else dict.fromkeys(COLUMNS, "")),
-        "remarks": "\n".join(
-            remark.what for remark in sorted(notes, key=lambda remark: not remark.grave)
-        ),
+        "state": _state(status, remarks),
+        **cells,
+        "remarks": "\n".join(remark.what for remark in gravest_first),
     }
 
 
-def _cells(status: ClusterStatus, now: float) -> Iterator[tuple[str, str]]:
-    """Yields the cells of a row. An unknown value is a question mark."""
+def _state(status: ClusterStatus, remarks: Sequence[Remark]) -> str:
+    if not status.answers:
+        return "no answer"
+    if any(remark.grave for remark in remarks):
+        return "wrong"
+    return "note" if remarks else "well"
 
-    def or_unread(part: str, text: str) -> str:
-        return "?" if part in status.unread else text
 
-    addressed = status.balancers - len(status.addressless)
-    texts = (
-        "?" if status.delay is None else f"{1000 * status.delay:.0f} ms",
-        status.version or "?",
-        or_unread("nodes and resources", f"{sum(status.nodes.values())}/{len(status.nodes)}"),
-        "no" if status.failing else or_unread("health", "yes"),
-        _credentials_cell(status, now),
-        or_unread("rights", f"{sum(status.rights.values())}/{len(status.rights)}"),
-        or_unread("load balancers", f"{addressed}/{status.balancers}" if status.balancers else "-"),
-        *(
-            f"{status.share[resource]:.0%}" if resource in status.share else "?"
-            for resource in ("cpu", "memory")
-        ),
-    )
-    yield from zip(COLUMNS, texts, strict=True)
+def _cells(status: ClusterStatus, now: float) -> dict[str, str]:
+    """Returns the cells of a row, by column. An unknown value is a question mark."""
+    cells = dict.fromkeys(COLUMNS, "?")
+    cells["credentials"] = _credentials_cell(status, now)
+
+    if status.delay is not None:
+        cells["API"] = f"{1000 * status.delay:.0f} ms"
+    if status.version:
+        cells["version"] = status.version
+    if "nodes and resources" not in status.unread:
+        cells["nodes"] = f"{sum(status.nodes.values())}/{len(status.nodes)}"
+    if "rights" not in status.unread:
+        cells["rights"] = f"{sum(status.rights.values())}/{len(status.rights)}"
+
+    if status.failing:
+        cells["healthy"] = "no"
+    elif "health" not in status.unread:
+        cells["healthy"] = "yes"
+
+    if "load balancers" not in status.unread:
+        addressed = status.balancers - len(status.addressless)
+        cells["load balancers"] = f"{addressed}/{status.balancers}" if status.balancers else "-"
+
+    for column, resource in (("CPU", "cpu"), ("memory", "memory")):
+        if resource in status.share:
+            cells[column] = f"{status.share[resource]:.0%}"
+    return cells
 
 
 def _credentials_cell(status: ClusterStatus, now: float) -> str:

@@ -22,6 +22,7 @@ from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.suites.failover import federation_trials
+from pytest_k8sha.suites.failover import propagation as propagation_checks
 from pytest_k8sha.suites.failover.federation_trials import lose_member
 from pytest_k8sha.systems import karmada as system
 from pytest_k8sha.systems.karmada import checks as state
@@ -125,10 +126,10 @@ def test_a_change_reaches_every_member(karmada: Karmada) -> None:
     engine = engine_of(karmada.fleet, PLAN)
     with propagation.trial(engine, karmada.fleet.clusters, engine.plan.propagation) as course:
         checks = (
-            propagation.judge_arrival,
-            propagation.judge_exactness,
-            propagation.judge_steadiness,
-            propagation.check_removal,
+            propagation_checks.judge_arrival,
+            propagation_checks.judge_exactness,
+            propagation_checks.judge_steadiness,
+            propagation_checks.check_removal,
         )
         judges = [
             judged(f"FLT-PRO-00{n}", lambda judge, c=c: c(judge=judge, course=course))

@@ -67,16 +67,20 @@ DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = Extensio
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:
     """Groups the files that the plan selects into dumps. ``directory`` is `DumpScripts.directory`."""
-    files = [
-        file for file in files if file.path.startswith(plan.prefix) and not file.path.endswith("/")
-    ]
-    matches = [re.fullmatch(directory, f"/{file.path}") for file in files] if directory else []
-    directories = {match[1] for match in matches if match}
+    below_prefix = [file for file in files if file.path.startswith(plan.prefix)]
+    files = [file for file in below_prefix if not file.path.endswith("/")]
+
+    # Some programs write a dump as a directory, which one of its files identifies.
+    directories = set()
+    if directory:
+        for file in files:
+            match = re.fullmatch(directory, f"/{file.path}")
+            if match:
+                directories.add(match[1])
+
     groups: dict[str, list[StoredFile]] = {}
     for file in files:
-        parts = file.path.split("/")
-        parents = ["/".join(parts[:length]) for length in range(len(parts) - 1, -1, -1)]
-        path = next((parent for parent in parents if f"/{parent}".rstrip("/") in directories), None)
+        path = _enclosing_dump(file.path, directories)
         # The top directory has no name that could match.
         if path is None or (plan.file != "*" and not path):
             path = file.path
@@ -84,6 +88,16 @@ def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "
             groups.setdefault(path, []).append(file)
 
     return [Dump(path, tuple(group)) for path, group in groups.items()]
+
+
+def _enclosing_dump(path: str, directories: set[str]) -> str | None:
+    """Returns the nearest parent of a file that is one of the ``directories``, which start with a slash."""
+    parts = path.split("/")
+    for length in reversed(range(len(parts))):
+        parent = "/".join(parts[:length])
+        if f"/{parent}".rstrip("/") in directories:
+            return parent
+    return None
 
 
 def _is_selected(path: str, pattern: str) -> bool:

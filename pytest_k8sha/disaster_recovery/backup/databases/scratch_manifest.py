@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.disaster_recovery.backup.databases.dump_files import DUMPS
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
@@ -45,60 +46,43 @@ def pod(
     volumes it has only the image volumes of ``container``, which may hold extensions of the server.
     """
     original = next(entry for entry in source["containers"] if entry["name"] == container)
-    limit = ((original.get("resources") or {}).get("limits") or {}).get("memory", MIN_MEMORY)
-    server = _container(
-        SERVER, source, original, plan.scratch_memory or max(limit, MIN_MEMORY, key=parse)
-    )
+    limits = value_at(original, "resources.limits") or {}
+    memory = plan.scratch_memory or max(limits.get("memory", MIN_MEMORY), MIN_MEMORY, key=parse)
+    server = _container(SERVER, source, original, memory)
     if user:  # an entrypoint may start as root and then change its user
         server["securityContext"] |= {"runAsUser": user[0], "runAsGroup": user[1]}
+
+    volumes: list[Object] = [{"name": "home", "emptyDir": {"sizeLimit": plan.scratch_storage}}]
+    for volume, mount in _image_volumes(source, original):
+        volumes.append(volume)
+        server["volumeMounts"].append(mount)
+
     if job:
         files = _container(FILES, job, _writer(job, plan.claim), "512Mi")
         files["volumeMounts"].append({"name": "dumps", "mountPath": DUMPS, "readOnly": True})
+        # Without readOnly here too, the kubelet would apply fsGroup to the stored files.
+        stored = {"claimName": claim, "readOnly": True}
+        volumes.append({"name": "dumps", "persistentVolumeClaim": stored})
     else:
-        files = {
-            **_container(FILES, source, original, "512Mi"),
-            "securityContext": server["securityContext"],
-        }
-
+        files = _container(FILES, source, original, "512Mi")
+        files["securityContext"] = server["securityContext"]
     files["image"] = plan.image or files["image"]
-    volumes: list[Object] = [{"name": "home", "emptyDir": {"sizeLimit": plan.scratch_storage}}]
-    images = {
-        volume["name"]: volume["image"]
-        for volume in source.get("volumes") or []
-        if "image" in volume
-    }
-    for number, mount in enumerate(
-        m for m in original.get("volumeMounts") or [] if m["name"] in images
-    ):
-        volumes.append({"name": f"image-{number}", "image": images[mount["name"]]})
-        server["volumeMounts"].append({**mount, "name": f"image-{number}"})
-
-    if job:  # without readOnly here, the kubelet would apply fsGroup to the stored files
-        volumes.append(
-            {"name": "dumps", "persistentVolumeClaim": {"claimName": claim, "readOnly": True}}
-        )
 
     context = (job or source).get("securityContext") or {}
+    pod_context = {key: value for key, value in context.items() if key not in _PER_CONTAINER}
     spec: Object = {
         "containers": [server, files],
         "volumes": volumes,
-        "securityContext": {
-            key: value for key, value in context.items() if key not in _PER_CONTAINER
-        },
+        "securityContext": pod_context,
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": 1,
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "dnsPolicy": "None",  # no name resolves, even where NetworkPolicies are not enforced
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
+        "imagePullSecrets": _merged("imagePullSecrets", source, job or {}),
+        "tolerations": _merged("tolerations", source, job or {}),
     }
-    for key in ("imagePullSecrets", "tolerations"):
-        entries = source.get(key) or []
-        spec[key] = [
-            *entries,
-            *(entry for entry in (job or {}).get(key) or [] if entry not in entries),
-        ]
-
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
@@ -109,6 +93,27 @@ def pod(
         "metadata": {"name": name, "labels": {**no_proxy, LABEL: name}, "annotations": no_proxy},
         "spec": spec,
     }
+
+
+def _image_volumes(source: Object, container: Object) -> list[tuple[Object, Object]]:
+    """Returns a volume and its mount, under a new name, for each image volume that the container mounts."""
+    volumes = source.get("volumes") or []
+    images = {volume["name"]: volume["image"] for volume in volumes if "image" in volume}
+
+    copies: list[tuple[Object, Object]] = []
+    for mount in container.get("volumeMounts") or []:
+        if mount["name"] in images:
+            name = f"image-{len(copies)}"
+            volume = {"name": name, "image": images[mount["name"]]}
+            copies.append((volume, {**mount, "name": name}))
+    return copies
+
+
+def _merged(key: str, source: Object, job: Object) -> list[Object]:
+    """Returns the entries of a list in both pod specs."""
+    entries: list[Object] = source.get(key) or []
+    job_entries = job.get(key) or []
+    return entries + [entry for entry in job_entries if entry not in entries]
 
 
 def network_policy(name: str) -> Object:
@@ -141,17 +146,15 @@ def _container(name: str, spec: Object, like: Object, memory: str) -> Object:
 
 def _writer(job: Object, claim: str) -> Object:
     """Returns the job's first container that mounts the claim, or else its first container."""
-    volumes = {v["name"] for v in job.get("volumes") or [] if claim_of(v) == claim}
-    containers: list[Object] = [*(job.get("initContainers") or []), *job["containers"]]
-    writers = [
-        c
-        for c in containers
-        if any(mount["name"] in volumes for mount in c.get("volumeMounts") or [])
-    ]
-    if writers:
-        return writers[0]
+    volumes = {volume["name"] for volume in job.get("volumes") or [] if claim_of(volume) == claim}
+    init_containers: list[Object] = job.get("initContainers") or []
+    containers: list[Object] = job["containers"]
 
-    return containers[-len(job["containers"])]
+    for container in init_containers + containers:
+        mounts = container.get("volumeMounts") or []
+        if any(mount["name"] in volumes for mount in mounts):
+            return container
+    return containers[0]
 
 
 def claim_of(volume: Object) -> str:

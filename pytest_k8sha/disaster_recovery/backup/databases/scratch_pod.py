@@ -235,38 +235,47 @@ def load_errors(done: Executed, scripts: DumpScripts) -> tuple[str, int]:
 
     Raises `Inconclusive` if the scratch server ran out of disk space, or lacks an extension of the source.
     """
-    if "No space left on device" in done.stdout:
-        raise Inconclusive("the node of the scratch server ran out of disk space")
-    if scripts.missing_extension and (
-        missing := re.findall(scripts.missing_extension, done.stdout)
-    ):
-        raise Inconclusive(
-            f"the scratch server cannot load the extension {', '.join(sorted(set(missing)))}, which the source has",
-            remedy="put the extension and its libraries into the database's image, or restore this dump by hand",
-        )
+    _require_capable_server(done.stdout, scripts)
 
-    matches = [
-        match for line in done.stdout.splitlines() if (match := re.search(scripts.error, line))
-    ]
-    harmful = [
-        match
-        for match in matches
-        if not (scripts.harmless and re.search(scripts.harmless, match.string))
-    ]
-    errors = [
-        " ".join(filter(None, match.groups()))[:120] or "an error"
-        for match in harmful[:LISTED_ERRORS]
-    ]
-    if harmful[LISTED_ERRORS:]:
+    harmless = 0
+    harmful = []
+    for line in done.stdout.splitlines():
+        match = re.search(scripts.error, line)
+        if not match:
+            continue
+        if scripts.harmless and re.search(scripts.harmless, line):
+            harmless += 1
+        else:
+            # The groups of the pattern leave out the quoted data.
+            description = " ".join(group for group in match.groups() if group)
+            harmful.append(description[:120] or "an error")
+
+    errors = harmful[:LISTED_ERRORS]
+    if len(harmful) > LISTED_ERRORS:
         errors.append(f"{len(harmful) - LISTED_ERRORS} more")
     if done.code:
         errors.append(f"exit code {done.code}")
+
     if not errors and len(done.stdout.encode()) >= MAX_OUTPUT:
         raise Inconclusive(
             f"the restore printed more than {MAX_OUTPUT >> 20} MiB, so its errors could not all be read"
         )
+    return "; ".join(errors), harmless
 
-    return "; ".join(errors), len(matches) - len(harmful)
+
+def _require_capable_server(output: str, scripts: DumpScripts) -> None:
+    """Raises `Inconclusive` for the errors that the scratch server causes, because they say nothing about the dump."""
+    if "No space left on device" in output:
+        raise Inconclusive("the node of the scratch server ran out of disk space")
+    if not scripts.missing_extension:
+        return
+
+    missing = set(re.findall(scripts.missing_extension, output))
+    if missing:
+        raise Inconclusive(
+            f"the scratch server cannot load the extension {', '.join(sorted(missing))}, which the source has",
+            remedy="put the extension and its libraries into the database's image, or restore this dump by hand",
+        )
 
 
 @contextmanager

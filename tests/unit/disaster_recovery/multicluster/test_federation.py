@@ -38,6 +38,7 @@ from pytest_k8sha.disaster_recovery.multicluster.propagation import Arrival, mis
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import endpoints, service_dns
+from pytest_k8sha.suites.failover import propagation as propagation_checks
 from pytest_k8sha.systems.mcs_api import checks as multicluster_services
 from pytest_k8sha.systems.mcs_api.checks import FleetServices, Member
 from tests.beside import served
@@ -176,7 +177,7 @@ def test_what_never_arrived_was_not_removed() -> None:
         "removal": {"east": there, "west": there},
     }
     judge = Judge()
-    propagation.judge_arrival(judge, course, ["removal"])
+    propagation_checks.judge_arrival(judge, course, ["removal"])
     assert [one.verdict for one in judge.findings] == [Verdict.PASSED, Verdict.INCONCLUSIVE]
 
 
@@ -484,7 +485,9 @@ def test_without_names_nothing_is_judged() -> None:
 def test_one_cluster_that_nothing_reached_leaves_exactness_open() -> None:
     """What never arrived is neither exact nor not."""
     judge = Judge()
-    propagation.judge_exactness(judge, propagation.PropagationResult(["east", "west"], 1.0, "none"))
+    propagation_checks.judge_exactness(
+        judge, propagation.PropagationResult(["east", "west"], 1.0, "none")
+    )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
