@@ -989,7 +989,10 @@ NAMES = {
     "whatif.outcomes": {"Effect": "WorkloadEffect", "Outcome": "ScenarioOutcome"},
     "whatif.upgrade.plan": {"subject_of": "rules.workloads.objects:display_name"},
     "faults.chaos.effects.connectivity": {"Object": "clusters.kube.resources:Object"},
-    "rules.workloads.spread": {"wishes": "spread_constraints"},
+    "rules.workloads.spread": {
+        "COMPARED": "rules.workloads.spread_remedies:COMPARED",
+        "wishes": "spread_constraints",
+    },
     "rules.workloads.webhooks": {"Object": "clusters.kube.resources:Object"},
     "rules.workloads.unmanaged_pods": {"groups": "_compat.functions:unmanaged_groups"},
     "rules.workloads.conflicts": {"LONG_PAUSE": "systems.argo_rollouts.workload_kinds:LONG_PAUSE"},

@@ -59,18 +59,24 @@ class Request:
         )
 
     def _matches_rule(self, rule: Object) -> bool:
+        # All of these requests use version v1 of their API group.
+        if {self.group, "*"}.isdisjoint(rule.get("apiGroups") or []):
+            return False
+        if {"v1", "*"}.isdisjoint(rule.get("apiVersions") or ["*"]):
+            return False
+        if {self.operation, "*"}.isdisjoint(rule.get("operations") or []):
+            return False
+
+        scope = "Namespaced" if self.namespace else "Cluster"
+        if rule.get("scope", "*") not in {scope, "*"}:
+            return False
+        return any(map(self._matches_resource, rule.get("resources") or []))
+
+    def _matches_resource(self, pattern: str) -> bool:
+        """``*`` alone matches no subresource, and ``pods/*`` also matches ``pods``."""
         resource, _, subresource = self.resource.partition("/")
-        patterns = (pattern.partition("/") for pattern in rule.get("resources") or [])
-        return bool(
-            {self.group, "*"} & set(rule.get("apiGroups") or [])
-            and {"v1", "*"} & set(rule.get("apiVersions") or ["*"])
-            and {self.operation, "*"} & set(rule.get("operations") or [])
-            and rule.get("scope", "*") in {"*", "Namespaced" if self.namespace else "Cluster"}
-            and any(
-                first in {resource, "*"} and second in {subresource, "*"}
-                for first, _, second in patterns
-            )
-        )
+        first, _, second = pattern.partition("/")
+        return first in {resource, "*"} and second in {subresource, "*"}
 
     def variables(self) -> Object:
         """The CEL variables of the request, as far as they are known."""

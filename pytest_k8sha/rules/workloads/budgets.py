@@ -49,12 +49,10 @@ _LISTED = 5
 
 def _coverage_in(manifests: Manifests) -> Iterator[Finding]:
     for finding in coverage(manifests.inventory):
-        is_unknown = finding.is_failed and not manifests.complete
-        yield (
-            finding.as_inconclusive("its budget may be in a manifest that cannot be read")
-            if is_unknown
-            else finding
-        )
+        if finding.is_failed and not manifests.complete:
+            yield finding.as_inconclusive("its budget may be in a manifest that cannot be read")
+        else:
+            yield finding
 
 
 @check(
@@ -81,64 +79,81 @@ def coverage(inventory: Inventory) -> Iterator[Finding]:
     """Each workload of two or more replicas has a PodDisruptionBudget, and no pod has two: the eviction API then
     answers 500 (``EvictionREST.Create``). Pods in different roles may have different budgets."""
     for workload in inventory.scalable:
-        budgets = inventory.budgets_of(workload)
-        pods = inventory.pods_of(workload)
-        of_pods = [inventory.budgets_of_pod(pod) for pod in pods]
-        overlapping = max(of_pods, key=len, default=budgets)
-        if len(overlapping) > 1:
-            yield _overlap(workload, overlapping)
-        elif budgets:
-            covered = sum(map(bool, of_pods))
-            some = f", for {covered} of its {len(pods)} pods" if covered < len(pods) else ""
-            yield Finding.passed(
-                workload, f"PodDisruptionBudget {_names(budgets)}{some}", related=budgets
-            )
-        elif inventory.wanted(workload) < 2:
-            yield Finding.not_applicable(
-                workload, "one replica: a budget could only block every drain (see AVL-WRK-001)"
-            )
-        else:
-            yield _uncovered(inventory, workload)
+        yield _judge_coverage(inventory, workload)
 
     yield from unmanaged_pods.left_out(inventory)
 
 
+def _judge_coverage(inventory: Inventory, workload: Workload) -> Finding:
+    budgets = inventory.budgets_of(workload)
+    pods = inventory.pods_of(workload)
+    budgets_by_pod = [inventory.budgets_of_pod(pod) for pod in pods]
+
+    # Without pods, the budgets that select the template count.
+    overlapping = max(budgets_by_pod, key=len, default=budgets)
+    if len(overlapping) > 1:
+        return _report_overlap(workload, overlapping)
+
+    if budgets:
+        observation = f"PodDisruptionBudget {_names(budgets)}"
+        covered = sum(1 for selecting in budgets_by_pod if selecting)
+        if covered < len(pods):
+            observation = f"{observation}, for {covered} of its {len(pods)} pods"
+        return Finding.passed(workload, observation, related=budgets)
+
+    if inventory.wanted(workload) < 2:
+        reason = "one replica: a budget could only block every drain (see AVL-WRK-001)"
+        return Finding.not_applicable(workload, reason)
+
+    return _report_missing_budget(inventory, workload)
+
+
 def _names(budgets: list[Object], describe: Callable[[Object], str] = name_of) -> str:
-    return ", ".join(map(describe, budgets[:_LISTED])) + (", …" if budgets[_LISTED:] else "")
+    names = [describe(budget) for budget in budgets[:_LISTED]]
+    if len(budgets) > _LISTED:
+        names.append("…")
+    return ", ".join(names)
 
 
-def _overlap(workload: Workload, budgets: list[Object]) -> Finding:
+def _name_and_selector(budget: Object) -> str:
+    selector = budget.get("spec", {}).get("selector")
+    return f"{name_of(budget)} (selects {text(selector)})"
+
+
+def _report_overlap(workload: Workload, budgets: list[Object]) -> Finding:
     names = _names(budgets)
-    generated = [budget for budget in budgets if owner_of(budget)]
-    keep = (
-        f"; keep {_names(generated)}, which an operator would create again"
-        if len(generated) == 1
-        else ""
-    )
-    text = (
+    observation = (
         f"{len(budgets)} PodDisruptionBudgets match its pods: {names}; evictions fail with HTTP 500"
     )
-    remedy = f"delete all but one of {names}, or make their spec.selector disjoint{keep}"
+
+    remedy = f"delete all but one of {names}, or make their spec.selector disjoint"
+    generated = [budget for budget in budgets if owner_of(budget)]
+    if len(generated) == 1:
+        remedy = f"{remedy}; keep {_names(generated)}, which an operator would create again"
+
     return Finding.failed(
-        workload, text, rule=_ONE_BUDGET, remedy=remedy, related=budgets, code="overlapping-budgets"
+        workload,
+        observation,
+        rule=_ONE_BUDGET,
+        remedy=remedy,
+        related=budgets,
+        code="overlapping-budgets",
     )
 
 
-def _uncovered(inventory: Inventory, workload: Workload) -> Finding:
-    cause = observation = "no PodDisruptionBudget matches its pods"
+def _report_missing_budget(inventory: Inventory, workload: Workload) -> Finding:
+    cause = "no PodDisruptionBudget matches its pods"
+    observation = cause
     unrelated = inventory.indexes.budgets[workload.namespace]
     if unrelated:
-        names = _names(
-            unrelated, lambda b: f"{name_of(b)} (selects {text(b.get('spec', {}).get('selector'))})"
-        )
-        observation += f"; the budgets of the namespace select other pods: {names}"
+        names = _names(unrelated, _name_and_selector)
+        observation = f"{cause}; the budgets of the namespace select other pods: {names}"
 
+    limit = "maxUnavailable: 1"
     # The disruption controller cannot evaluate maxUnavailable for pods whose owner has no scale subresource.
-    limit = (
-        f"minAvailable: {inventory.wanted(workload) - 1}"
-        if workload.derived
-        else "maxUnavailable: 1"
-    )
+    if workload.derived:
+        limit = f"minAvailable: {inventory.wanted(workload) - 1}"
+
     selector = text({"matchLabels": workload.labels})
     remedy = f"add a PodDisruptionBudget whose spec.selector matches {selector}, with spec.{limit}"
     operator = workload.operator
@@ -182,28 +197,37 @@ def check_satisfiable(inventory: Inventory, judge: Judge) -> None:
 def satisfiable(inventory: Inventory) -> Iterator[Finding]:
     """Each budget allows at least one eviction, and keeps at least one pod. Raises `NotEvaluated` without a budget."""
     require(inventory.budgets, "PodDisruptionBudget")
-    unmanaged: dict[str, dict[ObjectRef, None]] = {}
-    for owner, pods in unmanaged_pods.by_owner(inventory).items():
-        for budget in (budget for pod in pods for budget in inventory.budgets_of_pod(pod)):
-            unmanaged.setdefault(subject(budget), {})[owner] = None
-
+    unmanaged = _unmanaged_owners(inventory)
     for budget in inventory.budgets:
-        matched = inventory.selected_by(budget)
         owners = list(unmanaged.get(subject(budget), ()))
-        if (matched or owners) and (reason := _uncountable(inventory, budget, matched)):
-            yield _sync_failed(budget, matched or owners, reason)
-        elif matched:
-            yield _of_workloads(inventory, budget)
-        elif owners:
-            yield _counted(budget, owners)
-        elif (job := _job(inventory, budget, running=True)) and not value_at(
-            budget, "status.disruptionsAllowed"
-        ):
-            yield Finding.inconclusive(
-                budget, f"it allows no eviction now, so a drain may wait until Job {job} ends"
-            )
-        else:
-            yield Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
+        yield _judge_budget(inventory, budget, owners)
+
+
+def _unmanaged_owners(inventory: Inventory) -> dict[str, dict[ObjectRef, None]]:
+    """Returns, by budget, the owners of the selected pods that belong to no workload, as an ordered set."""
+    owners: dict[str, dict[ObjectRef, None]] = {}
+    for owner, pods in unmanaged_pods.by_owner(inventory).items():
+        for pod in pods:
+            for budget in inventory.budgets_of_pod(pod):
+                owners.setdefault(subject(budget), {})[owner] = None
+    return owners
+
+
+def _judge_budget(inventory: Inventory, budget: Object, owners: list[ObjectRef]) -> Finding:
+    workloads = inventory.selected_by(budget)
+    if not workloads and not owners:
+        job = _selected_job(inventory, budget, running=True)
+        if job and not value_at(budget, "status.disruptionsAllowed"):
+            reason = f"it allows no eviction now, so a drain may wait until Job {job} ends"
+            return Finding.inconclusive(budget, reason)
+        return Finding.skipped(budget, "it matches the pods of no workload (see AVL-SEL-001)")
+
+    reason = _sync_failure(inventory, budget, workloads)
+    if reason:
+        return _report_sync_failure(budget, workloads or owners, reason)
+    if workloads:
+        return _judge_by_replicas(inventory, budget)
+    return _judge_by_status(budget, owners)
 
 
 def drain_handling(inventory: Inventory, budget: Object) -> str:
@@ -215,71 +239,80 @@ def drain_handling(inventory: Inventory, budget: Object) -> str:
     return operators.drain_handling(owner_of(budget))
 
 
-def _of_workloads(inventory: Inventory, budget: Object) -> Finding:
-    workloads, (selected, stay) = inventory.selected_by(budget), counts(inventory, budget)
-    result = _satisfiable(budget, workloads, selected, stay)
+def _judge_by_replicas(inventory: Inventory, budget: Object) -> Finding:
+    """Evaluates a budget with the replica counts of its workloads. Operators may make up for one that blocks."""
+    workloads = inventory.selected_by(budget)
+    selected, stay = counts(inventory, budget)
+    result = _judge_counts(budget, workloads, selected, stay)
+
     # maxUnavailable needs an owner with a scale subresource.
-    if any(workload.derived for workload in workloads):
-        result = replace(
-            result,
-            remedy=remedies.for_object(budget, f"set spec.minAvailable: {max(1, selected - 1)}"),
-        )
+    has_derived = any(workload.derived for workload in workloads)
+    if has_derived:
+        remedy = remedies.for_object(budget, f"set spec.minAvailable: {max(1, selected - 1)}")
+        result = replace(result, remedy=remedy)
     if selected > stay:
         return result
 
     handling = drain_handling(inventory, budget)
     if handling:
-        return Finding.not_applicable(
-            budget, f"{result.seen} by eviction alone; {handling}", related=workloads
-        )
+        reason = f"{result.seen} by eviction alone; {handling}"
+        return Finding.not_applicable(budget, reason, related=workloads)
 
     total = sum(map(inventory.wanted, workloads))
-    owner = owner_of(budget)
     if total == 1:
-        choices = shared_claims.decision(workloads[0])
-        if choices:
-            return replace(
-                result, remedy=f"remove the budget, which can only block drains, and {choices}"
-            )
+        return replace(result, remedy=_single_replica_remedy(workloads[0], result.remedy))
 
-        remedy = remedies.for_workload(workloads[0], "set spec.replicas: 2 or more")
-        remedy = shared_claims.qualified(
-            workloads[0], remedy if workloads[0].operator else result.remedy
-        )
-        return replace(
-            result, remedy=f"{remedy}; or remove the budget, and accept an outage at each drain"
-        )
-
-    if owner and (selected < total or any(workload.derived for workload in workloads)):
+    owner = owner_of(budget)
+    if owner and (selected < total or has_derived):
         reason = f"{result.seen}, unless the operator of {owner.get('kind')} {owner.get('name')} moves the pod first"
         return Finding.inconclusive(budget, reason, related=workloads)
 
     if selected < total:
-        remedy = f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
-        remedy += "change this budget (do not add a second one) to select all replicas, with spec.maxUnavailable: 1"
+        remedy = (
+            f"it selects only {selected} of {total} replicas: move that role to another pod before each drain; or "
+            "change this budget (do not add a second one) to select all replicas, with spec.maxUnavailable: 1"
+        )
         return replace(result, remedy=remedy)
     return result
 
 
-def _satisfiable(
+def _single_replica_remedy(workload: Workload, more_replicas: str) -> str:
+    choices = shared_claims.decision(workload)
+    if choices:
+        return f"remove the budget, which can only block drains, and {choices}"
+
+    if workload.operator:
+        more_replicas = remedies.for_workload(workload, "set spec.replicas: 2 or more")
+
+    remedy = shared_claims.qualified(workload, more_replicas)
+    return f"{remedy}; or remove the budget, and accept an outage at each drain"
+
+
+def _judge_counts(
     budget: Object, owners: Sequence[Workload | ObjectRef], expected: int, stay: int
 ) -> Finding:
+    """Judges a budget that selects ``expected`` pods, of which ``stay`` must remain available."""
     allowed = expected - stay
     names = ", ".join(map(str, owners))
     observation = (
         f"{bound(budget)} of {expected} replicas ({names}) allows {max(0, allowed)} to be evicted"
     )
-    remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
     if allowed < 1:
-        observation += "; no drain can finish"
-        remedy = "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
-        if expected > 1:
-            remedy = (
-                "set spec.maxUnavailable: 1 instead, if the service works while one replica is down"
-            )
+        observation = f"{observation}; no drain can finish"
     elif stay < 1:
-        observation += "; it protects nothing"
+        observation = f"{observation}; it protects nothing"
 
+    if allowed >= 1:
+        remedy = "set spec.maxUnavailable: 1, or spec.minAvailable to the number of replicas that the service needs"
+    elif expected > 1:
+        remedy = (
+            "set spec.maxUnavailable: 1 instead, if the service works while one replica is down"
+        )
+    else:
+        remedy = "run at least 2 replicas (spec.replicas), and set spec.maxUnavailable: 1"
+
+    # With a second replica, minAvailable: 1 would be right.
+    lacks_replica = expected == 1 and value_at(budget, "spec.minAvailable") == 1
     return Finding.that(
         allowed >= 1 and (stay >= 1 or expected == 1),
         budget,
@@ -289,58 +322,69 @@ def _satisfiable(
         related=owners,
         field=bound_field(budget),
         code="blocks-eviction" if allowed < 1 else "protects-no-pod",
-        symptom_of="single-replica"
-        if expected == 1 and value_at(budget, "spec.minAvailable") == 1
-        else "",
+        symptom_of="single-replica" if lacks_replica else "",
     )
 
 
-def _job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:
-    """The name of a Job whose pods the budget selects; empty if there is none."""
+def _selected_job(inventory: Inventory, budget: Object, *, running: bool = False) -> str:
+    """Returns the name of a Job whose pods the budget selects; empty if there is none."""
     namespace = budget["metadata"].get("namespace", "")
-    pods = inventory.indexes.pod_labels(namespace).select(value_at(budget, "spec.selector"))
-    owners = (owner_of(pod) for pod in pods if not (running and is_terminated(pod)))
-    return next((str(owner["name"]) for owner in owners if owner.get("kind") == "Job"), "")
+    for pod in inventory.indexes.pod_labels(namespace).select(value_at(budget, "spec.selector")):
+        if running and is_terminated(pod):
+            continue
 
-
-def _uncountable(inventory: Inventory, budget: Object, matched: list[Workload]) -> str:
-    """Why the disruption controller cannot count the pods of a budget; empty if it can. A selector that also matches
-    the pods of a Job does this whenever one exists, so it is reported without the budget's status."""
-    spec = budget.get("spec") or {}
-    needs_scale = spec.get("maxUnavailable") is not None or isinstance(
-        spec.get("minAvailable"), str
-    )
-    if matched and needs_scale and (job := _job(inventory, budget)):
-        return f"it also selects the pods of Job {job}, which has no scale subresource"
-
-    conditions = (budget.get("status") or {}).get("conditions") or []
-    message = next(
-        (str(c.get("message", "")) for c in conditions if c.get("reason") == "SyncFailed"), ""
-    )
-    transient = (
-        matched
-        and all(workload.builtin for workload in matched)
-        and "scale subresource" not in message
-    )
-    if message and not transient:
-        return redact_text(message)
+        owner = owner_of(pod)
+        if owner.get("kind") == "Job":
+            return str(owner["name"])
     return ""
 
 
-def _sync_failed(budget: Object, owners: Sequence[Workload | ObjectRef], reason: str) -> Finding:
+def _sync_failure(inventory: Inventory, budget: Object, workloads: list[Workload]) -> str:
+    """Returns why the disruption controller cannot count the pods of a budget; empty if it can."""
+    spec = budget.get("spec") or {}
+    is_percentage = isinstance(spec.get("minAvailable"), str)
+    needs_scale = is_percentage or spec.get("maxUnavailable") is not None
+
+    # This fails whenever the Job has a pod, so it is reported whatever the status says now.
+    if workloads and needs_scale:
+        job = _selected_job(inventory, budget)
+        if job:
+            return f"it also selects the pods of Job {job}, which has no scale subresource"
+
+    message = _sync_message(budget)
+    if not message:
+        return ""
+
+    # Built-in workloads can be counted, so any other error about them is transient.
+    are_built_in = workloads and all(workload.builtin for workload in workloads)
+    if are_built_in and "scale subresource" not in message:
+        return ""
+    return redact_text(message)
+
+
+def _sync_message(budget: Object) -> str:
+    for condition in (budget.get("status") or {}).get("conditions") or []:
+        if condition.get("reason") == "SyncFailed":
+            return str(condition.get("message", ""))
+    return ""
+
+
+def _report_sync_failure(
+    budget: Object, owners: Sequence[Workload | ObjectRef], reason: str
+) -> Finding:
     names = ", ".join(map(str, owners))
     remedy = "set spec.minAvailable to an integer: any other setting needs a controller with a scale subresource"
     if "job" in reason.lower():
         remedy = "exclude the pods of Jobs from spec.selector, or give them other labels"
 
     text = f"{bound(budget)} allows no eviction of {names}, because the pods cannot be counted: {reason}"
-    result = _satisfiable(budget, owners, 0, 0)
+    result = _judge_counts(budget, owners, 0, 0)
     return replace(
         result, seen=text, remedy=remedies.for_object(budget, remedy), code="sync-failed"
     )
 
 
-def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:
+def _judge_by_status(budget: Object, owners: list[ObjectRef]) -> Finding:
     """Evaluates a budget whose pods belong to no workload, using the status that the disruption controller reports."""
     status = budget.get("status") or {}
     expected, stay = (int(status.get(name) or 0) for name in ("expectedPods", "desiredHealthy"))
@@ -348,7 +392,7 @@ def _counted(budget: Object, owners: list[ObjectRef]) -> Finding:
         reason = f"the disruption controller counts no pod of {', '.join(map(str, owners))}"
         return Finding.inconclusive(budget, reason, related=owners)
 
-    result = _satisfiable(budget, owners, expected, stay)
+    result = _judge_counts(budget, owners, expected, stay)
     owner = owner_of(budget)
     if not result.is_passed and owner:
         creator = f"{owner.get('kind')} {owner.get('name')}"

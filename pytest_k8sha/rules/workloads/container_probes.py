@@ -60,9 +60,8 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     liveness probe would kill a slow start."""
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield Finding.not_applicable(
-                workload, "no Service selects it and it declares no port, except for metrics"
-            )
+            reason = "no Service selects it and it declares no port, except for metrics"
+            yield Finding.not_applicable(workload, reason)
             continue
 
         if inventory.is_single_worker(workload):
@@ -70,44 +69,55 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
             continue
 
         serving = inventory.serving(workload)
-        helpers = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
+        sidecars = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
         for container in serving:
             if is_placeholder(container):
                 yield _check_injected_probe(inventory, workload, container)
-                continue
-
-            absent = [name for name in PROBES if not container.get(name)]
-            live = container.get("livenessProbe")
-            if (
-                not live
-                or int(live.get("initialDelaySeconds") or 0) + _failure_seconds(live)
-                >= TIME_TO_START
-            ):
-                absent = [name for name in absent if name != "startupProbe"]
-
-            elsewhere = [c.get("name", "") for c in helpers if any(c.get(name) for name in absent)]
-            hint = (
-                f"; a probe of the sidecar {', '.join(elsewhere)} does not cover it"
-                if elsewhere
-                else ""
-            )
-            yield Finding.that(
-                not absent,
-                f"{workload} container {container.get('name')}",
-                f"no {', no '.join(absent)}{hint}"
-                if absent
-                else "it is probed, and has time to start",
-                rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
-                f"liveness probe kills it within {TIME_TO_START} s",
-                remedy="add " + ", ".join(field_path(workload, container, name) for name in absent)
-                if absent
-                else "",
-                about=workload,
-                field=field_path(workload, container, *absent[:1]),
-                code=code_of("missing-probe", absent),
-            )
+            else:
+                yield _judge_probes(workload, container, sidecars)
 
     yield from unmanaged_pods.unjudged(inventory)
+
+
+def _judge_probes(workload: Workload, container: Object, sidecars: list[Object]) -> Finding:
+    missing = _missing_probes(container)
+    observation = "it is probed, and has time to start"
+    remedy = ""
+    if missing:
+        observation = f"no {', no '.join(missing)}"
+        remedy = "add " + ", ".join(field_path(workload, container, probe) for probe in missing)
+
+    probed_sidecars = []
+    for sidecar in sidecars:
+        if any(sidecar.get(probe) for probe in missing):
+            probed_sidecars.append(sidecar.get("name", ""))
+    if probed_sidecars:
+        names = ", ".join(probed_sidecars)
+        observation = f"{observation}; a probe of the sidecar {names} does not cover it"
+
+    return Finding.that(
+        not missing,
+        f"{workload} container {container.get('name')}",
+        observation,
+        rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
+        f"liveness probe kills it within {TIME_TO_START} s",
+        remedy=remedy,
+        about=workload,
+        field=field_path(workload, container, *missing[:1]),
+        code=code_of("missing-probe", missing),
+    )
+
+
+def _missing_probes(container: Object) -> list[str]:
+    """A startup probe is needed only if the liveness probe would otherwise restart the container early."""
+    required = ["readinessProbe", "livenessProbe"]
+    liveness = container.get("livenessProbe")
+    if liveness:
+        seconds = int(liveness.get("initialDelaySeconds") or 0) + _failure_seconds(liveness)
+        if seconds < TIME_TO_START:
+            required.append("startupProbe")
+
+    return [probe for probe in required if not container.get(probe)]
 
 
 @check(

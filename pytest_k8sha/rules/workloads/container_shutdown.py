@@ -175,8 +175,10 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
         field = field_path(workload, container, "lifecycle.preStop")
         cause = "preStop lasts 0 s" if hook else "no preStop"
         observation = f"{cause}: it stops while load balancers still send requests to it"
-        remedy = f"set {field}.sleep.seconds: 10 and {_GRACE} well above it"
-        remedy += " (before Kubernetes 1.30, an exec hook with sleep)"
+        remedy = (
+            f"set {field}.sleep.seconds: 10 and {_GRACE} well above it "
+            "(before Kubernetes 1.30, an exec hook with sleep)"
+        )
         return Finding.failed(
             name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop"
         )
@@ -193,17 +195,23 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
 
 def _shutdown_delay(container: Object) -> float:
     """Returns the seconds for which the program keeps serving after SIGTERM, according to its manifest."""
-    arguments = " ".join(
-        map(str, [*(container.get("command") or []), *(container.get("args") or [])])
-    )
-    delays = _delay_pattern().findall(arguments)
+    words = [*(container.get("command") or []), *(container.get("args") or [])]
+    delays = _durations(_delay_pattern(), words)
     if delays:
-        return min(float(number) * (60 if unit == "m" else 1) for number, unit in delays)
+        return min(delays)
 
     image = str(container.get("image"))
-    return max(
-        (rule.default_delay(image) for rule in GRACEFUL_SHUTDOWNS if rule.default_delay), default=0
-    )
+    defaults = [rule.default_delay(image) for rule in GRACEFUL_SHUTDOWNS if rule.default_delay]
+    return max(defaults, default=0)
+
+
+def _durations(pattern: re.Pattern[str], command: list[object]) -> list[float]:
+    """Returns the seconds of each match in a command. The pattern's groups are a number and its unit."""
+    seconds = []
+    for number, unit in pattern.findall(" ".join(map(str, command))):
+        factor = 60 if unit == "m" else 1
+        seconds.append(float(number) * factor)
+    return seconds
 
 
 def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
@@ -211,42 +219,56 @@ def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
     request or any other command, whose duration is unknown."""
     if hook.get("sleep"):
         return float(hook["sleep"].get("seconds") or 0)
-    command = " ".join(map(str, (hook.get("exec") or {}).get("command") or []))
-    sleeps = [
-        float(n) * (60 if unit == "m" else 1) for n, unit in _sleep_pattern().findall(command)
-    ]
+
+    command = (hook.get("exec") or {}).get("command") or []
+    sleeps = _durations(_sleep_pattern(), command)
     return sum(sleeps) if sleeps else None
 
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:
-    """The program keeps the time to finish its requests that it has now, or gets the default if it has none."""
+    """Adds a preStop sleep, or lengthens the grace period."""
     workload = planner.workload(result)
     container = rollouts.container_of(workload, result) if workload else None
     if workload is None or container is None or not rollouts.is_safe(planner, workload):
         return None
 
-    current = workload.pod.get("terminationGracePeriodSeconds", DEFAULT_GRACE)
-    # All containers of a pod share the grace period, so each of their fixes sets the same value.
-    hooks = [(value_at(c, "lifecycle.preStop"), c) for c in workload.containers]
-    delay = max((pre_stop_seconds(hook) or 0) if hook else _shutdown_delay(c) for hook, c in hooks)
-    grace = SLEEP + (current if current > delay else math.ceil(delay) + DEFAULT_GRACE)
+    grace = _grace_period_for(workload)
     if result.code == "grace-period-too-short":
         summary = f"Give the pods of {workload} {grace} s to stop"
         body: Object = {"spec": {"template": {"spec": {"terminationGracePeriodSeconds": grace}}}}
     else:
+        if planner.minor_version < SLEEP_SINCE:
+            return None
+
+        # Only a hook that does nothing may be replaced.
         hook = value_at(container, "lifecycle.preStop") or {}
         command = " ".join(value_at(hook, "exec.command") or [])
-        if planner.minor_version < SLEEP_SINCE or (
-            command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command)
-        ):
+        if command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command):
             return None
 
         summary = f"Let container {container['name']} of {workload} serve for {SLEEP} s more before it stops"
-        fields = {"lifecycle": {"preStop": {**dict.fromkeys(hook), "sleep": {"seconds": SLEEP}}}}
+        pre_stop = {**dict.fromkeys(hook), "sleep": {"seconds": SLEEP}}  # null removes a handler
+        fields = {"lifecycle": {"preStop": pre_stop}}
         body = rollouts.container_patch(
             workload, container, fields, terminationGracePeriodSeconds=grace
         )
 
-    return Fix(
-        f"{summary}; {rollouts.side_effect(workload)}.", (changes.patch(workload.obj, body),)
-    )
+    change = changes.patch(workload.obj, body)
+    return Fix(f"{summary}; {rollouts.side_effect(workload)}.", (change,))
+
+
+def _grace_period_for(workload: Workload) -> int:
+    """The program keeps the time to finish its requests that it has now, or gets the default if it has none."""
+    # All containers of a pod share the grace period, so each of their fixes sets the same value.
+    delays = []
+    for container in workload.containers:
+        hook = value_at(container, "lifecycle.preStop")
+        if hook:
+            delays.append(pre_stop_seconds(hook) or 0)
+        else:
+            delays.append(_shutdown_delay(container))
+
+    current: int = workload.pod.get("terminationGracePeriodSeconds", DEFAULT_GRACE)
+    if current > max(delays):
+        return SLEEP + current
+    return SLEEP + math.ceil(max(delays)) + DEFAULT_GRACE

@@ -26,7 +26,7 @@ from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 __all__ = [
     "distinct_probes",
@@ -45,53 +45,64 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
 
     A CPU limit is not required: it throttles the container and adds no protection if all requests are accurate.
     """
-    needed = (("requests", "cpu"), ("requests", "memory"), ("limits", "memory"))
     for workload in inventory.workloads:
         defaults = inventory.defaults(workload.namespace)
         running = {c.get("name"): c for c in inventory.running_containers(workload)}
+        declared = [c for c in long_running(workload.pod) if not is_placeholder(c)]
         injected = injected_containers(inventory, workload)
-        for container in [
-            *(c for c in long_running(workload.pod) if not is_placeholder(c)),
-            *injected,
-        ]:
+        for container in [*declared, *injected]:
             if is_placeholder(container):
                 yield skip_placeholder(workload, container)
                 continue
 
             # Admission may have set them in the pods, as vertical autoscaling does.
-            specs = (container, running.get(container.get("name"), {}), workload.pod)
-            sources = [spec.get("resources") or {} for spec in specs]
-            absent = [
-                f"{part}.{name}"
-                for part, name in needed
-                if not quantity.parse(
-                    _amount(sources[0], part, name) or defaults[part].get(name, 0)
-                )
-                and not any(
-                    quantity.parse(_amount(source, part, name) or 0) for source in sources[1:]
-                )
-            ]
-            remedy = "set " + ", ".join(
-                field_path(workload, container, "resources", part) for part in absent
-            )
-            if container in injected:
-                remedy = injector_remedy(container, f"set {', '.join(absent)}")
-
-            yield Finding.that(
-                not absent,
-                f"{workload} container {container.get('name')}",
-                f"no {', no '.join(absent)}"
-                if absent
-                else "requests for CPU and memory, a limit for memory",
-                rule="each container requests CPU and memory and has a memory limit",
-                remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
-                "or the container is OOM-killed",
-                about=workload,
-                field=field_path(workload, container, "resources"),
-                code=code_of("missing-resources", absent),
-            )
+            elsewhere = [running.get(container.get("name"), {}), workload.pod]
+            missing = _missing_resources(container, defaults, elsewhere)
+            yield _judge_resources(workload, container, missing, is_injected=container in injected)
 
     yield from unmanaged_pods.unjudged(inventory)
+
+
+def _missing_resources(
+    container: Object, defaults: Mapping[str, Mapping[str, str]], elsewhere: list[Object]
+) -> list[str]:
+    """Returns fields such as ``requests.cpu`` that are unset or 0, both in the container and ``elsewhere``."""
+    missing = []
+    for part, name in (("requests", "cpu"), ("requests", "memory"), ("limits", "memory")):
+        own = _amount(container.get("resources") or {}, part, name) or defaults[part].get(name, 0)
+        if quantity.parse(own):
+            continue
+
+        others = [_amount(spec.get("resources") or {}, part, name) or 0 for spec in elsewhere]
+        if not any(map(quantity.parse, others)):
+            missing.append(f"{part}.{name}")
+    return missing
+
+
+def _judge_resources(
+    workload: Workload, container: Object, missing: list[str], *, is_injected: bool
+) -> Finding:
+    observation = "requests for CPU and memory, a limit for memory"
+    if missing:
+        observation = f"no {', no '.join(missing)}"
+
+    if is_injected:
+        remedy = injector_remedy(container, f"set {', '.join(missing)}")
+    else:
+        fields = [field_path(workload, container, "resources", field) for field in missing]
+        remedy = f"set {', '.join(fields)}"
+
+    return Finding.that(
+        not missing,
+        f"{workload} container {container.get('name')}",
+        observation,
+        rule="each container requests CPU and memory and has a memory limit",
+        remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
+        "or the container is OOM-killed",
+        about=workload,
+        field=field_path(workload, container, "resources"),
+        code=code_of("missing-resources", missing),
+    )
 
 
 @check(

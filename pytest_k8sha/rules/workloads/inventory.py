@@ -45,14 +45,7 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
 
 def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     if chosen:
-        existing = {n["metadata"]["name"] for n in cluster.snapshot.list("v1", "Namespace")}
-        if chosen - existing:
-            missing = ", ".join(sorted(chosen - existing))
-            raise UsageError(
-                f"cluster {cluster.name} has no such namespace",
-                value=missing,
-                allowed=sorted(existing),
-            )
+        _require_namespaces(cluster, chosen)
 
     def is_selected(obj: Object) -> bool:
         return is_judged(obj["metadata"]["namespace"], chosen)
@@ -60,11 +53,15 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     def listed(api_version: str, kind: str) -> list[Object]:
         return _visible(cluster, api_version, kind, is_selected)
 
+    workloads = []
+    for kind in KINDS:
+        workloads += [Workload(obj) for obj in listed("apps/v1", kind)]
+
+    # The Service of the API server has this label, and selects no pods.
+    services = [s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"]
     inventory = Inventory(
-        workloads=[Workload(o) for kind in KINDS for o in listed("apps/v1", kind)],
-        services=[
-            s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"
-        ],
+        workloads=workloads,
+        services=services,
         budgets=listed("policy/v1", "PodDisruptionBudget"),
         autoscalers=listed("autoscaling/v2", "HorizontalPodAutoscaler"),
         limits=listed("v1", "LimitRange"),
@@ -75,11 +72,24 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
         resting=_visible(cluster, "v1", "Node", lambda node: not _usable(node)),
         objects=cluster.snapshot.of_kind,
     )
+
+    # Other workloads are found through these lists. The rules that need none of them can run all the same.
     needed = (inventory.pods, inventory.replica_sets, inventory.services, inventory.budgets)
     if any(isinstance(objects, _Forbidden) for objects in needed):
         return inventory
 
     return owners.complete(inventory, partial(_scale, cluster, {}), is_selected)
+
+
+def _require_namespaces(cluster: Cluster, chosen: frozenset[str]) -> None:
+    existing = {obj["metadata"]["name"] for obj in cluster.snapshot.list("v1", "Namespace")}
+    missing = sorted(chosen - existing)
+    if missing:
+        raise UsageError(
+            f"cluster {cluster.name} has no such namespace",
+            value=", ".join(missing),
+            allowed=sorted(existing),
+        )
 
 
 def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, str] | None:
@@ -158,29 +168,35 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
     if not names:
         return inventory
 
-    def selecting(workloads: Iterable[Workload]) -> set[int]:
-        return {
-            id(obj)
-            for w in workloads
-            for obj in (*inventory.services_of(w), *inventory.budgets_of(w))
-        }
+    workloads = [workload for workload in inventory.workloads if str(workload) not in names]
+    groups = [group for group in inventory.replica_groups if str(group) not in names]
+    autoscalers = [scaler for scaler in inventory.autoscalers if _target_of(scaler) not in names]
 
-    def target(autoscaler: Object) -> str:
-        reference = autoscaler["spec"]["scaleTargetRef"]
-        return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
-
-    kept = [workload for workload in inventory.workloads if str(workload) not in names]
-    dropped = selecting(inventory.workloads) - selecting(kept)
+    dropped = _selecting(inventory, inventory.workloads) - _selecting(inventory, workloads)
+    services = [service for service in inventory.services if id(service) not in dropped]
+    budgets = [budget for budget in inventory.budgets if id(budget) not in dropped]
     return replace(
         inventory,
-        workloads=kept,
-        replica_groups=[group for group in inventory.replica_groups if str(group) not in names],
-        services=[service for service in inventory.services if id(service) not in dropped],
-        budgets=[budget for budget in inventory.budgets if id(budget) not in dropped],
-        autoscalers=[
-            autoscaler for autoscaler in inventory.autoscalers if target(autoscaler) not in names
-        ],
+        workloads=workloads,
+        replica_groups=groups,
+        services=services,
+        budgets=budgets,
+        autoscalers=autoscalers,
     )
+
+
+def _selecting(inventory: Inventory, workloads: Iterable[Workload]) -> set[int]:
+    """Returns the ids of the Services and budgets that select one of the workloads."""
+    ids: set[int] = set()
+    for workload in workloads:
+        ids.update(map(id, inventory.services_of(workload)))
+        ids.update(map(id, inventory.budgets_of(workload)))
+    return ids
+
+
+def _target_of(autoscaler: Object) -> str:
+    reference = autoscaler["spec"]["scaleTargetRef"]
+    return f"{reference['kind']} {autoscaler['metadata']['namespace']}/{reference['name']}"
 
 
 def settled(

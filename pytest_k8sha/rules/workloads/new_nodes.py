@@ -31,25 +31,28 @@ class NewNodes:
 
     def offer(self, spec: Object, volumes: Iterable[Object]) -> str:
         """Says which autoscaler may add a node; empty if none. Each volume is its node affinity as a pod spec."""
-        zonal = [list(map(_zone_rules, _unpinned(volume, _VOLUME_PIN))) for volume in volumes]
+        # For each volume, its alternatives, each as requirements on the zone.
+        zonal = []
+        for volume in volumes:
+            zonal.append([_zone_rules(term) for term in _unpinned(volume, _VOLUME_PIN)])
+
+        # A new node must meet one term of the pod, and one of each volume.
         terms = [list(chain(*parts)) for parts in product(_unpinned(spec, _POD_PIN), *zonal)]
         if spec.get("nodeName") or not terms:
             return ""
 
         anywhere = {**spec, "nodeSelector": None, "affinity": None}
-        affinity = node_affinity.requiring(
-            {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
-        )
-        needs = {HOST: anywhere | affinity if all(terms) else anywhere}
+        needs = {HOST: anywhere}
+        if all(terms):  # else one alternative has no requirements
+            selector = {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
+            needs[HOST] = anywhere | node_affinity.requiring(selector)
         if not all(any(map(self._has_zone, alternatives)) for alternatives in zonal):
             needs[ZONE] = anywhere  # it is not enough to enlarge a node group in another zone
 
         for name, autoscaler in self.autoscalers.by_name.items():
             growths = (autoscaler.growth(pod, key, (), 1) for key, pod in needs.items())
-            if (
-                all(growth.domains or growth.possibly for growth in growths)
-                or autoscaler.has_unknown_groups
-            ):
+            may_grow = all(growth.domains or growth.possibly for growth in growths)
+            if may_grow or autoscaler.has_unknown_groups:
                 return f"{name} may add nodes"
         return self.autoscalers.forbidden
 
@@ -73,13 +76,13 @@ class NewNodes:
 
 
 def _unpinned(spec: Object, pin: re.Pattern[str]) -> list[Term]:
-    """The terms that do not list nodes by name."""
-    terms = node_affinity.terms(spec)
-    return [
-        term
-        for term in terms
-        if not any(r["operator"] == "In" and pin.fullmatch(r["key"]) for r in term)
-    ]
+    """Returns the terms that do not list nodes by name, and that a new node can therefore meet."""
+    unpinned = []
+    for term in node_affinity.terms(spec):
+        listed_keys = [rule["key"] for rule in term if rule["operator"] == "In"]
+        if not any(map(pin.fullmatch, listed_keys)):
+            unpinned.append(term)
+    return unpinned
 
 
 def _zone_rules(term: Term) -> Term:

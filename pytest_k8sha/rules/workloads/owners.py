@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
@@ -119,41 +119,46 @@ def _runs_pods(reference: Mapping[str, Any]) -> bool:
 def _by_owner(
     inventory: Inventory, workload_uids: set[str], scale_of: Callable[[Object], Scale | None]
 ) -> list[_Owned]:
+    """Groups the running pods that belong to no known workload by the object that stands for them."""
+
     @cache
     def by_uid(group: str, kind: str) -> dict[str, Object]:
         return {obj["metadata"].get("uid"): obj for obj in _listed(inventory, group, kind)}
 
-    above = {r["metadata"].get("uid"): owner_of(r) for r in inventory.replica_sets}
+    replica_set_owners = {r["metadata"].get("uid"): owner_of(r) for r in inventory.replica_sets}
     groups: dict[tuple[str, str], _Owned] = {}
     for uid, pods in list(inventory.indexes.controlled_pods.items()):
-        if (
-            uid is None
-            or uid in workload_uids
-            or not (running := [pod for pod in pods if not is_terminated(pod)])
-        ):
+        if uid is None or uid in workload_uids:
+            continue
+        running = [pod for pod in pods if not is_terminated(pod)]
+        if not running:
             continue
 
-        reference = owner_of(running[0])
         namespace = running[0]["metadata"]["namespace"]
-        reference = above.get(reference["uid"]) or reference
+        reference = owner_of(running[0])
+        reference = replica_set_owners.get(reference["uid"]) or reference
         chain = _chain(by_uid, reference, namespace)
         if reference["kind"] in NO_SERVICE or not _runs_pods(reference):
             continue
         if any(obj["metadata"]["uid"] in workload_uids for obj in chain[1:]):
             continue
 
-        scales = ((obj, _scale(obj, scale_of)) for obj in reversed(chain))
-        head, scale = next(((obj, scale) for obj, scale in scales if scale), (chain[-1], None))
-        top = {
-            **chain[-1],
-            "name": chain[-1]["metadata"]["name"],
-            "uid": chain[-1]["metadata"]["uid"],
-        }
-        key = namespace, head["metadata"]["uid"]
-        owned = groups.setdefault(key, _Owned(head, scale, None if head is chain[-1] else top))
+        head = _head_of(chain, scale_of)
+        owned = groups.setdefault((namespace, head.obj["metadata"]["uid"]), head)
         owned.controllers[uid] = chain[0]
         owned.pods += [(uid, pod) for pod in running]
     return list(groups.values())
+
+
+def _head_of(chain: list[Object], scale_of: Callable[[Object], Scale | None]) -> _Owned:
+    """Returns the highest owner that declares a replica count, or else the top owner, without any pods yet."""
+    top = chain[-1]
+    top_reference = {**top, "name": top["metadata"]["name"], "uid": top["metadata"]["uid"]}
+    for obj in reversed(chain):
+        scale = _scale(obj, scale_of)
+        if scale:
+            return _Owned(obj, scale, None if obj is top else top_reference)
+    return _Owned(top, None, None)
 
 
 def _scale(obj: Object, scale_of: Callable[[Object], Scale | None]) -> Scale | None:
@@ -169,37 +174,49 @@ def _scale(obj: Object, scale_of: Callable[[Object], Scale | None]) -> Scale | N
 def _workloads(inventory: Inventory, owned: _Owned) -> Iterator[Workload]:
     """One workload; without a declared replica count, one for each role, such as brokers and their controllers."""
     workload = Workload(owned.obj, controllers=tuple(owned.controllers), top_owner=owned.top_owner)
-    pods = [pod for _, pod in owned.pods]
     if has_template(owned.obj) and (owned.scale or not workload.scalable):
         yield workload
-    elif owned.scale:
-        yield replace(
-            workload, template=_template(pods), count=owned.scale[0], replicas_field=owned.scale[1]
-        )
-    else:
-        roles = grouped((role_of(pod), (uid, pod)) for uid, pod in owned.pods)
-        for role, members in roles.items():
-            pods = [pod for _, pod in members]
-            if all(map(runs_to_completion, pods)) and not (
-                len(pods) > 1 and inventory.budgets_of_pod(pods[0])
-            ):
+        return
+
+    if owned.scale:
+        count, replicas_field = owned.scale
+        template = _template([pod for _, pod in owned.pods])
+        yield replace(workload, template=template, count=count, replicas_field=replicas_field)
+        return
+
+    roles = grouped((role_of(pod), (uid, pod)) for uid, pod in owned.pods)
+    for role, members in roles.items():
+        pods = [pod for _, pod in members]
+        # Several pods under a budget are a service, whatever their restartPolicy.
+        if all(map(runs_to_completion, pods)):
+            if len(pods) == 1 or not inventory.budgets_of_pod(pods[0]):
                 continue
 
-            controllers = tuple(dict.fromkeys(uid for uid, _ in members))
-            listed = [operators.listed_pods(owned.controllers[uid]) or 0 for uid in controllers]
-            reason = "declares no replica count" if "spec" in owned.obj else "could not be read"
-            yield replace(
-                workload,
-                template=_template(pods),
-                count=sum(listed) if all(listed) else len(pods),
-                replicas_field="",
-                counted=""
-                if all(listed)
-                else f"its pods were counted, as the {workload.kind} {reason}",
-                controllers=controllers,
-                role=role if len(roles) > 1 else "",
-                suffix=role if len(roles) > 1 else "",
-            )
+        controllers = tuple(dict.fromkeys(uid for uid, _ in members))
+        count, counted = _count_replicas(owned, controllers, pods)
+        name = role if len(roles) > 1 else ""
+        yield replace(
+            workload,
+            template=_template(pods),
+            count=count,
+            replicas_field="",
+            counted=counted,
+            controllers=controllers,
+            role=name,
+            suffix=name,
+        )
+
+
+def _count_replicas(
+    owned: _Owned, controllers: tuple[str, ...], pods: list[Object]
+) -> tuple[int, str]:
+    """Returns the replicas of an owner without a replica count, and `Workload.counted`."""
+    listed = [operators.listed_pods(owned.controllers[uid]) or 0 for uid in controllers]
+    if all(listed):
+        return sum(listed), ""
+
+    reason = "declares no replica count" if "spec" in owned.obj else "could not be read"
+    return len(pods), f"its pods were counted, as the {owned.obj.get('kind', '')} {reason}"
 
 
 def _template(pods: list[Object]) -> Object:
@@ -211,76 +228,115 @@ def _template(pods: list[Object]) -> Object:
     return {"metadata": {"labels": labels, "annotations": annotations_of(pod)}, "spec": spec}
 
 
-def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
-    """Workloads that are replicas of each other: one owner, one program and function, and a common Service or budget.
-    Some operators run a Deployment or a StatefulSet for each replica."""
-    siblings: dict[tuple[Any, ...], list[Workload]] = {}
-    for workload in inventory.workloads:
-        owner = (
-            operators.owner_by_labels(workload.labels)
-            or workload.top_owner
-            or owner_of(workload.obj)
-        )
-        if not owner and "spec" not in workload.obj:  # its owners are unknown, and may be the same
-            owner = {
-                "apiVersion": workload.obj.get("apiVersion", ""),
-                "kind": workload.kind,
-                "name": "",
-            }
+class _Identity(NamedTuple):
+    """What workloads have in common if they are replicas of each other."""
 
-        if owner and workload.scalable and workload.replicas and not workload.role:
-            function = tuple(
-                sorted(label for label in workload.labels.items() if _FUNCTION.search(label[0]))
-            )
-            images = tuple(str(container.get("image")) for container in workload.default_containers)
-            program = (
-                role_of({"spec": workload.pod}),
-                *(re.sub(r"[:@][^/]*$", "", image) for image in images),
-            )
-            identity = (
-                workload.namespace,
-                owner.get("apiVersion", ""),
-                owner["kind"],
-                owner["name"],
-                program,
-                function,
-            )
+    namespace: str
+    owner_api_version: str
+    owner_kind: str
+    owner_name: str
+    role: str
+    repositories: tuple[str, ...]
+    function_labels: tuple[tuple[str, str], ...]
+
+
+def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
+    """Yields one workload for each group of workloads that are replicas of each other.
+
+    Some operators run a Deployment or a StatefulSet for each replica. Those have the same owner, program and function,
+    and a common Service or budget.
+    """
+    siblings: dict[_Identity, list[Workload]] = {}
+    for workload in inventory.workloads:
+        identity = _identity(workload)
+        if identity:
             siblings.setdefault(identity, []).append(workload)
 
     names = set(inventory.indexes.by_name)
-    for (namespace, api_version, kind, name, program, _), members in siblings.items():
-        selecting = (
-            {id(obj) for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
-            for w in members
-        )
-        if len(members) < 2 or not set.intersection(*selecting):
+    for identity, members in siblings.items():
+        if len(members) < 2 or not _share_service_or_budget(inventory, members):
             continue
 
-        templates = [
-            {"metadata": {"labels": w.labels, "annotations": w.annotations}, "spec": w.pod}
-            for w in members
-        ]
-        template = _template(templates)
-        # The operator may assign each member to its own node or zone.
-        for key, path in (("nodeSelector", "nodeSelector"), ("affinity", "affinity.nodeAffinity")):
-            if any(value_at(w.pod, path) != value_at(members[0].pod, path) for w in members):
-                first = members[0].pod.get(key) or {}
-                template["spec"][key] = {k: v for k, v in first.items() if k.startswith("podA")}
-
-        prefix = min(workload.name for workload in members).rpartition("-")[0]
-        metadata = {"name": name or f"{prefix}*", "namespace": namespace}
-        group = Workload(
-            {"apiVersion": api_version, "kind": kind, "metadata": metadata},
-            template=template,
-            count=sum(workload.replicas for workload in members),
-            replicas_field="",
-            controllers=tuple(
-                uid for workload in members for uid in workload.controllers or [workload.uid]
-            ),
-            suffix=program[0],
-        )
+        group = _merge_workloads(identity, members)
         if str(group) in names:
-            group = replace(group, suffix=min(workload.name for workload in members))
+            group = replace(group, suffix=min(member.name for member in members))
 
         names.add(str(group))
         yield group
+
+
+def _identity(workload: Workload) -> _Identity | None:
+    """Returns None for a workload that cannot be one of several replicas."""
+    owner = (
+        operators.owner_by_labels(workload.labels) or workload.top_owner or owner_of(workload.obj)
+    )
+    if not owner and "spec" not in workload.obj:  # its owners are unknown, and may be the same
+        owner = {
+            "apiVersion": workload.obj.get("apiVersion", ""),
+            "kind": workload.kind,
+            "name": "",
+        }
+    if not (owner and workload.scalable and workload.replicas) or workload.role:
+        return None
+
+    # Without the tag or digest, which differs during an update.
+    images = [str(container.get("image")) for container in workload.default_containers]
+    repositories = [re.sub(r"[:@][^/]*$", "", image) for image in images]
+    function = [(key, value) for key, value in workload.labels.items() if _FUNCTION.search(key)]
+    return _Identity(
+        namespace=workload.namespace,
+        owner_api_version=owner.get("apiVersion", ""),
+        owner_kind=owner["kind"],
+        owner_name=owner["name"],
+        role=role_of({"spec": workload.pod}),
+        repositories=tuple(repositories),
+        function_labels=tuple(sorted(function)),
+    )
+
+
+def _share_service_or_budget(inventory: Inventory, workloads: list[Workload]) -> bool:
+    selecting = []
+    for workload in workloads:
+        objects = [*inventory.services_of(workload), *inventory.budgets_of(workload)]
+        selecting.append({id(obj) for obj in objects})
+    return bool(set.intersection(*selecting))
+
+
+def _merge_workloads(identity: _Identity, members: list[Workload]) -> Workload:
+    controllers: list[str] = []
+    for member in members:
+        controllers.extend(member.controllers or [member.uid])
+
+    prefix = min(member.name for member in members).rpartition("-")[0]
+    obj = {
+        "apiVersion": identity.owner_api_version,
+        "kind": identity.owner_kind,
+        "metadata": {"name": identity.owner_name or f"{prefix}*", "namespace": identity.namespace},
+    }
+    return Workload(
+        obj,
+        template=_common_template(members),
+        count=sum(member.replicas for member in members),
+        replicas_field="",
+        controllers=tuple(controllers),
+        suffix=identity.role,
+    )
+
+
+def _common_template(members: list[Workload]) -> Object:
+    pods = [
+        {
+            "metadata": {"labels": member.labels, "annotations": member.annotations},
+            "spec": member.pod,
+        }
+        for member in members
+    ]
+    template = _template(pods)
+
+    # The operator may assign each member to its own node or zone. Only podAffinity and podAntiAffinity then remain.
+    first = members[0].pod
+    for name, path in (("nodeSelector", "nodeSelector"), ("affinity", "affinity.nodeAffinity")):
+        if any(value_at(member.pod, path) != value_at(first, path) for member in members):
+            settings = first.get(name) or {}
+            template["spec"][name] = {k: v for k, v in settings.items() if k.startswith("podA")}
+    return template

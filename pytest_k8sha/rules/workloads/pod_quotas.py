@@ -99,36 +99,54 @@ def _in_scope(quota: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
 
 
 def _matches(scope: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
-    name: str = scope["scopeName"]
-    if name in {"Terminating", "NotTerminating"}:
-        return (spec.get("activeDeadlineSeconds") is not None) == (name == "Terminating")
-    if name in {"BestEffort", "NotBestEffort"}:
-        parts = [spec, *pod_resources.containers(spec)]
-        values = (
-            pod_resources.declared(part, field)
-            for part in parts
-            for field in ("requests", "limits")
-        )
-        return any(value.get(resource) for value in values for resource in _COMPUTE) != (
-            name == "BestEffort"
-        )
+    """Whether a pod spec meets one requirement of a quota's scope. Other scopes do not select pods."""
+    match scope["scopeName"]:
+        case "Terminating":
+            return spec.get("activeDeadlineSeconds") is not None
+        case "NotTerminating":
+            return spec.get("activeDeadlineSeconds") is None
+        case "BestEffort":
+            return _is_best_effort(spec)
+        case "NotBestEffort":
+            return not _is_best_effort(spec)
+        case "PriorityClass":
+            return _matches_priority_class(scope, spec.get("priorityClassName"))
+        case "CrossNamespacePodAffinity":
+            return _has_cross_namespace_affinity(spec)
+    return False
 
-    if name == "PriorityClass":
-        priority = spec.get("priorityClassName")
-        listed = priority in (scope.get("values") or ())
-        return {"In": listed, "NotIn": not listed, "Exists": bool(priority)}.get(
-            scope["operator"], not priority
-        )
-    if name != "CrossNamespacePodAffinity":
-        return False
 
+def _is_best_effort(spec: Mapping[str, Any]) -> bool:
+    """Whether neither the pod nor a container has a request or a limit for CPU or memory."""
+    for part in (spec, *pod_resources.containers(spec)):
+        for field in ("requests", "limits"):
+            amounts = pod_resources.declared(part, field)
+            if any(amounts.get(resource) for resource in _COMPUTE):
+                return False
+    return True
+
+
+def _matches_priority_class(scope: Mapping[str, Any], name: str | None) -> bool:
+    values = scope.get("values") or ()
+    match scope["operator"]:
+        case "In":
+            return name in values
+        case "NotIn":
+            return name not in values
+        case "Exists":
+            return bool(name)
+    return not name  # DoesNotExist
+
+
+def _has_cross_namespace_affinity(spec: Mapping[str, Any]) -> bool:
     affinity = spec.get("affinity") or {}
-    groups = (
-        group
-        for kind in ("podAffinity", "podAntiAffinity")
-        for group in (affinity.get(kind) or {}).values()
-    )
-    terms = (term.get("podAffinityTerm", term) for group in groups for term in group or ())
-    return any(
-        term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms
-    )
+    entries: list[Mapping[str, Any]] = []
+    for kind in ("podAffinity", "podAntiAffinity"):
+        for required_or_preferred in (affinity.get(kind) or {}).values():
+            entries.extend(required_or_preferred or ())
+
+    for entry in entries:
+        term = entry.get("podAffinityTerm", entry)  # a preferred term is wrapped, with its weight
+        if term.get("namespaces") or term.get("namespaceSelector") is not None:
+            return True
+    return False

@@ -9,7 +9,7 @@ from pytest_k8sha.rules.workloads.objects import labels_of, value_at
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, is_cache, is_database
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.workloads.model import Inventory, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 
 _WEB_PORTS = {80, 443}
 _POD_VOLUMES = {
@@ -32,30 +32,41 @@ def purposes(inventory: Inventory) -> dict[str, Purpose]:
 
 
 def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
-    services = inventory.fronts_of(workload)
-    names = (
-        (s["metadata"].get("namespace"), labels_of(s).get("k8s-app"))
-        for s in inventory.services_of(workload)
-    )
-    if ("kube-system", "kube-dns") in names:
+    if any(map(_is_cluster_dns, inventory.services_of(workload))):
         return Purpose.DNS
 
-    ports = {
-        port.get("port") for service in services for port in value_at(service, "spec.ports") or ()
-    }
-    sources = {source for volume in workload.pod.get("volumes") or () for source in volume}
-    is_persistent = bool(workload.spec.get("volumeClaimTemplates") or sources - _POD_VOLUMES)
-    if is_database(workload) or (is_persistent and ports and ports <= DATA_PORTS):
+    services = inventory.fronts_of(workload)
+    is_persistent = _has_persistent_volume(workload)
+    if is_database(workload) or (is_persistent and _has_only_database_ports(services)):
         if not (is_persistent or is_cache(workload)):
             return Purpose.EPHEMERAL_DATABASE
+        # What is left out here is a cache in a Deployment, without a volume.
         if is_persistent or workload.kind != "Deployment":
             return Purpose.DATABASE
 
-    specs = (service.get("spec") or {} for service in services)
-    is_external = any(
-        spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs")
-        for spec in specs
-    )
-    if is_external or _WEB_PORTS.intersection(workload.host_ports):
+    if any(map(_is_external, services)) or _WEB_PORTS.intersection(workload.host_ports):
         return Purpose.ENTRY_POINT
     return None
+
+
+def _is_cluster_dns(service: Object) -> bool:
+    is_system = service["metadata"].get("namespace") == "kube-system"
+    return bool(is_system and labels_of(service).get("k8s-app") == "kube-dns")
+
+
+def _has_persistent_volume(workload: Workload) -> bool:
+    if workload.spec.get("volumeClaimTemplates"):
+        return True
+    return any(volume.keys() - _POD_VOLUMES for volume in workload.pod.get("volumes") or ())
+
+
+def _has_only_database_ports(services: list[Object]) -> bool:
+    ports = set()
+    for service in services:
+        ports |= {port.get("port") for port in value_at(service, "spec.ports") or ()}
+    return bool(ports) and ports <= DATA_PORTS
+
+
+def _is_external(service: Object) -> bool:
+    spec = service.get("spec") or {}
+    return spec.get("type") in {"LoadBalancer", "NodePort"} or bool(spec.get("externalIPs"))

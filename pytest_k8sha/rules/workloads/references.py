@@ -151,33 +151,38 @@ def _replicas(
 ) -> Iterator[Finding]:
     topology = Topology(inventory)
     for workload in workloads:
-        finding = _unjudged(inventory, workload, manifests)
-        if finding:
-            yield finding
-            continue
-
-        scaler = inventory.indexes.autoscaler_of(workload)
-        minimum = inventory.wanted(workload)
-        note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
-        note += f" ({workload.counted})" if workload.counted else ""
-        remedy = shared_claims.decision(workload)
-        if minimum < least and not remedy:
-            remedy = _more_replicas(inventory, workload, scaler, least) + _precondition(
-                topology, workload, least
-            )
-
-        yield Finding.that(
-            minimum >= least,
-            workload,
-            f"{minimum} replica{'s' if minimum != 1 else ''}{note}",
-            rule=f"a service has {least} replicas or more",
-            remedy=remedy,
-            related=[scaler] if scaler else [],
-            field="spec.replicas",
-            code="single-replica" if least == 2 else "too-few-replicas",
-        )
+        unjudged = _unjudged(inventory, workload, manifests)
+        yield unjudged or _judge_replica_count(topology, workload, least)
 
     yield from unmanaged_pods.left_out(inventory)
+
+
+def _judge_replica_count(topology: Topology, workload: Workload, least: int) -> Finding:
+    inventory = topology.inventory
+    scaler = inventory.indexes.autoscaler_of(workload)
+    minimum = inventory.wanted(workload)
+
+    words = ["1 replica" if minimum == 1 else f"{minimum} replicas"]
+    if minimum != workload.replicas:
+        words.append("at its autoscaler's minimum")
+    if workload.counted:
+        words.append(f"({workload.counted})")
+
+    remedy = shared_claims.decision(workload)
+    if minimum < least and not remedy:
+        scale_up = _more_replicas(inventory, workload, scaler, least)
+        remedy = scale_up + _precondition(topology, workload, least)
+
+    return Finding.that(
+        minimum >= least,
+        workload,
+        " ".join(words),
+        rule=f"a service has {least} replicas or more",
+        remedy=remedy,
+        related=[scaler] if scaler else [],
+        field="spec.replicas",
+        code="single-replica" if least == 2 else "too-few-replicas",
+    )
 
 
 def _precondition(topology: Topology, workload: Workload, least: int) -> str:

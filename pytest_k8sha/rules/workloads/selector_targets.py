@@ -53,27 +53,30 @@ class _Targets:
         return {key: sorted(set(of_key)) for key, of_key in values.items()}
 
     def nearest(self, selector: Mapping[str, str]) -> str:
-        """The labels of the pods that match the selector best, reduced to the keys of the selector."""
+        """Returns the labels of the pods that match the selector best, reduced to the keys of the selector."""
         candidates = [labels for labels, _ in self.specs.items[:1]]
         for key, value in selector.items():
-            values = self._values.get(key, [])
-            position = bisect_left(values, value)
-            for near in (
-                values
-                if len(values) <= _CANDIDATES
-                else values[max(0, position - 1) : position + 1]
-            ):
-                candidates += [labels for labels, _ in self.specs.sample(key, near, 2)]
+            for similar in self._similar_values(key, value):
+                candidates += [labels for labels, _ in self.specs.sample(key, similar, 2)]
 
-        best = max(
-            candidates,
-            key=lambda c: sum(_likeness(c.get(k, ""), v) for k, v in selector.items()),
-            default={},
-        )
+        def likeness(labels: Mapping[str, str]) -> float:
+            return sum(_likeness(labels.get(key, ""), value) for key, value in selector.items())
+
+        best = max(candidates, key=likeness, default={})
         if not best:
             return ""
 
-        return text({key: best[key] for key in selector if key in best} or best)
+        compared = {key: best[key] for key in selector if key in best}
+        return text(compared or best)
+
+    def _similar_values(self, key: str, value: str) -> list[str]:
+        """Returns all values of a label, or of too many only the two that sort next to ``value``."""
+        values = self._values.get(key, [])
+        if len(values) <= _CANDIDATES:
+            return values
+
+        position = bisect_left(values, value)
+        return values[max(0, position - 1) : position + 1]
 
     def expected_empty(self, obj: Object, selector: Mapping[str, str]) -> str:
         """Why a selector matches no pod by design, except for one label that is set at run time; else empty."""
@@ -90,38 +93,38 @@ class _Targets:
         return ""
 
     def _reason(self, obj: Object, workload: Workload, key: str, value: str) -> str:
+        """Returns why no pod of a workload has the label now, although one may get it later; else empty."""
         custom = custom_kinds.of(workload)
-        if (
-            custom
-            and key == custom.revision_label
-            and obj["metadata"]["name"] in custom.idle_services(workload)
-        ):
-            return f"{workload} gives it pods only during a release"
+        if custom and key == custom.revision_label:
+            if obj["metadata"]["name"] in custom.idle_services(workload):
+                return f"{workload} gives it pods only during a release"
 
         pods = self._inventory.pods_of(workload)
-        if (
-            value in _STANDBY
-            and workload.replicas == 1
-            and any(key in labels_of(pod) for pod in pods)
-        ):
-            return f"{workload} has one replica, so no pod has the label {key}={value} (see AVL-WRK-001)"
+        if value in _STANDBY and workload.replicas == 1:
+            if any(key in labels_of(pod) for pod in pods):
+                return f"{workload} has one replica, so no pod has the label {key}={value} (see AVL-WRK-001)"
+
         if obj.get("kind") == "Service" or self.specs.has_key(key) or not pods:
             return ""
-
-        controller_labels = custom_kinds.controller_labels()
-        added = [
-            {label for label in labels_of(pod).items() if label[0] not in controller_labels}
-            for pod in pods
-        ]
-        varying = {name for name, _ in set.union(*added) - set.intersection(*added)} - {
-            *workload.labels
-        }
-        relabelled = any("topology" not in name for name in varying) and not get_close_matches(
-            key, varying, cutoff=0.8
-        )
-        if relabelled or operators.is_temporary_label(key):
+        if _is_relabelled(workload, pods, key) or operators.is_temporary_label(key):
             return f"the pods of {workload} are labelled at run time, and may get the label {key} during an operation"
         return ""
+
+
+def _is_relabelled(workload: Workload, pods: list[Object], key: str) -> bool:
+    """Whether something other than Kubernetes labels the pods of a workload differently, and so may add ``key``."""
+    controller_labels = custom_kinds.controller_labels()
+    label_sets = []
+    for pod in pods:
+        label_sets.append({(k, v) for k, v in labels_of(pod).items() if k not in controller_labels})
+
+    differing = set.union(*label_sets) - set.intersection(*label_sets)
+    varying = {name for name, _ in differing} - workload.labels.keys()
+    if all("topology" in name for name in varying):  # those only follow the node of the pod
+        return False
+
+    # A key that resembles an existing one is more likely a typo.
+    return not get_close_matches(key, varying, cutoff=0.8)
 
 
 def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
@@ -283,26 +286,29 @@ def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
     if len(workloads) < 2 or spec.get("clusterIP") == "None":
         return None
 
-    declared = [
-        (w, {port.get("containerPort") for port in ports_of(long_running(w.pod))})
-        for w in workloads
-    ]
-    for target in (port.get("targetPort") or port.get("port") for port in spec.get("ports") or []):
-        server = next((workload for workload, ports in declared if target in ports), None)
-        other = next(
-            (workload for workload, ports in declared if ports and target not in ports), None
+    declared = [(workload, _port_numbers(workload)) for workload in workloads]
+    for port in spec.get("ports") or []:
+        target = port.get("targetPort") or port.get("port")
+        servers = [workload for workload, ports in declared if target in ports]
+        others = [workload for workload, ports in declared if ports and target not in ports]
+        if not (servers and others):
+            continue
+
+        other = others[0]
+        return Finding.failed(
+            service,
+            f"{servers[0]} declares port {target}, but {other} does not, and also gets a share of the connections",
+            rule="each workload that a Service selects has its target ports",
+            remedy=f"if {other} listens on port {target}, declare it; otherwise add to spec.selector a label "
+            "that all the pods with this port have, and its pods lack",
+            field="spec.ports",
+            code=f"unknown-target-port:{target}",
         )
-        if server and other:
-            return Finding.failed(
-                service,
-                f"{server} declares port {target}, but {other} does not, and also gets a share of the connections",
-                rule="each workload that a Service selects has its target ports",
-                remedy=f"if {other} listens on port {target}, declare it; otherwise add to spec.selector a label "
-                "that all the pods with this port have, and its pods lack",
-                field="spec.ports",
-                code=f"unknown-target-port:{target}",
-            )
     return None
+
+
+def _port_numbers(workload: Workload) -> set[object]:
+    return {port.get("containerPort") for port in ports_of(long_running(workload.pod))}
 
 
 def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:

@@ -1,14 +1,16 @@
-"""The spread of replicas: the constraints of the manifest, and the placement by the scheduler."""
+"""Three rules about the spread of replicas over nodes and zones.
+
+`spread_constraints` judges what the manifest guarantees, `placement` where the ready pods run now, and `losses` how
+many of them remain when a node or zone is lost. `replacements` judges whether the lost ones can be replaced.
+"""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator
-from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -16,7 +18,6 @@ from pytest_k8sha.rules.workloads import shared_claims
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy, selected_replicas
 from pytest_k8sha.rules.workloads.confinement import confinement, exceeds_each_zone
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
-from pytest_k8sha.rules.workloads.custom_kinds import revision_labels
 from pytest_k8sha.rules.workloads.fixes import spreading
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
 from pytest_k8sha.rules.workloads.fixes.replicas import fix_domain_loss
@@ -27,10 +28,15 @@ from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
     CONSTRAINTS,
     Term,
     described,
-    own_labels,
     terms_of,
 )
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
+from pytest_k8sha.rules.workloads.spread_remedies import (
+    Weakness,
+    counts_other_pods,
+    spread_remedy,
+    terms_over,
+)
 from pytest_k8sha.rules.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
@@ -52,20 +58,19 @@ UNKNOWN = "?"
 ONE_ZONE = "the cluster has fewer than two zones"
 ZONES_UNKNOWN = "it is not known whether the cluster has two zones"
 
-COMPARED = 10
-"""The number of other workloads that are examined for a selector that matches many."""
 
 _Totals = dict[tuple[int, str], tuple[int, Counter[str]]]
 """Caches the replicas and the ready pods by domain of all workloads of a budget."""
 
 _ZONE_CODES = (
-    *(
-        "spread-not-enforced",
-        "spread-selector-mismatch",
-        "spread-selector-too-broad",
-        "spread-counts-old-pods",
-    ),
-    *("node-selector", "untolerated-taints", "volume-affinity", "pod-affinity"),
+    "spread-not-enforced",
+    "spread-selector-mismatch",
+    "spread-selector-too-broad",
+    "spread-counts-old-pods",
+    "node-selector",
+    "untolerated-taints",
+    "volume-affinity",
+    "pod-affinity",
 )
 
 
@@ -73,7 +78,7 @@ _ZONE_CODES = (
 def spread_constraints(inventory: Inventory) -> Iterator[Finding]:
     """Each workload of two or more replicas has a required constraint to spread over nodes and over zones, with a
     selector that matches its own pods, and nothing else confines it to one node or zone."""
-    return _over_places(Topology(inventory), _constrained)
+    return _over_places(Topology(inventory), _judge_constraints)
 
 
 @check(
@@ -120,86 +125,105 @@ def _over_places(
     yield from left_out(inventory)
 
 
-def _constrained(topology: Topology, workload: Workload, key: str) -> Finding:
+def _judge_constraints(topology: Topology, workload: Workload, key: str) -> Finding:
+    """Judges whether the manifest of a workload forces its replicas into two domains of ``key``."""
     domain = PLACES[key]
-    replicas = topology.inventory.wanted(workload)
-    terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
-    effective = [term for term in terms if term.selects_self]
-    binding = [term for term in terms if term.binds(replicas)]
     subject = f"{workload} over {domain}s"
-
-    def failure(code: str, observation: str, remedy: str = "", field: str = CONSTRAINTS) -> Finding:
-        rule = f"replicas are spread over {domain}s by a required scheduling constraint"
-        remedy = remedy or _spread_remedy(topology, workload, key)
-        code = f"{code}:{domain}"
-        return Finding.failed(
-            subject,
-            observation,
-            rule=rule,
-            remedy=remedy,
-            about=workload,
-            field=field,
-            name=str(workload),
-            code=code,
-        )
+    terms = terms_over(topology, workload, key)
+    effective = [term for term in terms if term.selects_self]
 
     # Without nodes, as in the linter, a constraint over zones shows that the cluster is meant to have several.
-    unzoned = key == ZONE and not topology.zoned
-    if unzoned and (topology.nodes or not terms):
-        return Finding.skipped(
-            subject, ONE_ZONE if topology.nodes else ZONES_UNKNOWN, about=workload
-        )
+    if key == ZONE and not topology.zoned:
+        if topology.nodes:
+            return Finding.skipped(subject, ONE_ZONE, about=workload)
+        if not terms:
+            return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
 
     reason = _kept_apart(topology, workload, key)
     if reason:
         return Finding.passed(subject, reason, about=workload)
-    if key == ZONE and not effective and exceeds_each_zone(topology, workload):
-        return Finding.not_applicable(
-            subject, "each replica needs its own node, and no zone has enough now", about=workload
-        )
+    if effective:
+        return _judge_terms(topology, workload, key, effective)
 
-    if terms and not effective:
-        texts = (
-            (term, text(term.selector) if term.selector else "no pod of its namespace")
-            for term in terms
-        )
-        selectors = "; ".join(
-            f"{described(term, replicas)} selects {selector}" for term, selector in texts
-        )
-        observation = (
-            f"its selector does not match the workload's own pods, so it has no effect: {selectors}"
-        )
-        return failure("spread-selector-mismatch", observation)
+    if key == ZONE and exceeds_each_zone(topology, workload):
+        reason = "each replica needs its own node, and no zone has enough now"
+        return Finding.not_applicable(subject, reason, about=workload)
     if not terms:
-        return failure("missing-spread-constraint", f"no constraint spreads it over {domain}s")
+        observation = f"no constraint spreads it over {domain}s"
+        return _failure(topology, workload, key, Weakness("missing-spread-constraint", observation))
 
+    selectors = _describe_selectors(terms, topology.inventory.wanted(workload))
+    observation = (
+        f"its selector does not match the workload's own pods, so it has no effect: {selectors}"
+    )
+    return _failure(topology, workload, key, Weakness("spread-selector-mismatch", observation))
+
+
+def _judge_terms(topology: Topology, workload: Workload, key: str, terms: list[Term]) -> Finding:
+    """Judges the terms over ``key`` that select the workload's own pods."""
+    subject = f"{workload} over {PLACES[key]}s"
+    replicas = topology.inventory.wanted(workload)
+    binding = [term for term in terms if term.binds(replicas)]
     cause = confinement(topology, workload, key)
-    if not binding and not (unzoned and cause):
-        observation = f"{described(effective[0], replicas)} is a preference: all replicas may share one {domain}"
-        if unzoned:
-            return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
 
-        zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
-        if (
-            key == ZONE
-            and len(zones) > 1
-            and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload))
-        ):
-            note = f"its spread is required over nodes and preferred over zones; it now runs in {len(zones)} zones"
-            return Finding.not_applicable(subject, note, about=workload)
-        return failure("spread-not-enforced", observation)
+    if not binding:
+        are_zones_unknown = key == ZONE and not topology.zoned
+        if not are_zones_unknown:
+            return _judge_preference(topology, workload, key, terms[0])
+        if not cause:
+            return Finding.skipped(subject, ZONES_UNKNOWN, about=workload)
 
     # Anti-affinity and minDomains leave a pod Pending, for which an autoscaler adds a node.
     scales_up = any(not term.is_constraint or term.min_domains > 1 for term in binding)
     if cause and not (cause.scalable and scales_up):
-        observation = f"{effective[0].description} cannot spread it: {cause.reason}"
-        return failure(cause.code, observation, cause.remedy, cause.field)
+        observation = f"{terms[0].description} cannot spread it: {cause.reason}"
+        weakness = Weakness(cause.code, observation, cause.remedy, cause.field)
+        return _failure(topology, workload, key, weakness)
 
-    gaps = [_gap(topology, workload, term) for term in binding]
+    # One term that counts only its own pods is enough.
+    gaps = [counts_other_pods(topology, workload, term) for term in binding]
     if gaps[0] and all(gaps):
-        return failure(*gaps[0])
+        return _failure(topology, workload, key, gaps[0])
 
     return Finding.passed(subject, binding[0].description, about=workload, field=CONSTRAINTS)
+
+
+def _judge_preference(topology: Topology, workload: Workload, key: str, term: Term) -> Finding:
+    """A preference fails, except over zones next to a requirement over nodes: two requirements can block a drain."""
+    domain = PLACES[key]
+    replicas = topology.inventory.wanted(workload)
+    if key == ZONE and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload)):
+        zones = placed(topology.inventory, workload, ZONE).keys() - {UNKNOWN}
+        if len(zones) > 1:
+            note = f"its spread is required over nodes and preferred over zones; it now runs in {len(zones)} zones"
+            return Finding.not_applicable(f"{workload} over {domain}s", note, about=workload)
+
+    observation = (
+        f"{described(term, replicas)} is a preference: all replicas may share one {domain}"
+    )
+    return _failure(topology, workload, key, Weakness("spread-not-enforced", observation))
+
+
+def _describe_selectors(terms: list[Term], replicas: int) -> str:
+    descriptions = []
+    for term in terms:
+        selected = text(term.selector) if term.selector else "no pod of its namespace"
+        descriptions.append(f"{described(term, replicas)} selects {selected}")
+    return "; ".join(descriptions)
+
+
+def _failure(topology: Topology, workload: Workload, key: str, weakness: Weakness) -> Finding:
+    domain = PLACES[key]
+    return Finding.failed(
+        f"{workload} over {domain}s",
+        weakness.observation,
+        rule=f"replicas are spread over {domain}s by a required scheduling constraint",
+        remedy=weakness.remedy or spread_remedy(topology, workload, key),
+        about=workload,
+        field=weakness.field,
+        name=str(workload),
+        code=f"{weakness.code}:{domain}",
+    )
 
 
 def _kept_apart(topology: Topology, workload: Workload, key: str) -> str:
@@ -208,153 +232,11 @@ def _kept_apart(topology: Topology, workload: Workload, key: str) -> str:
     if count > 1:
         return f"its volumes tie the replicas to {count} {PLACES[key]}s"
 
-    is_implied = key == HOST and _constrained(topology, workload, ZONE).is_passed
+    is_implied = key == HOST and _judge_constraints(topology, workload, ZONE).is_passed
     if not is_implied:
         return ""
 
     return "it is spread over zones, and so over nodes"
-
-
-def _gap(topology: Topology, workload: Workload, term: Term) -> tuple[str, str, str, str] | None:
-    """The code, observation, remedy and field if a constraint also counts other pods, which can balance a domain that
-    has all replicas: those of another workload, or the old pods during a rolling update."""
-    if not term.is_constraint or term.per_revision:
-        return None
-
-    inventory = topology.inventory
-    domain = PLACES[topology.canonical_key(term.key)]
-    other = _other_workload(inventory, workload, term)
-    if other:
-        field = f"{term.field}.labelSelector"
-        effect = f"its own replicas may share one {domain}"
-        observation = (
-            f"its labelSelector {text(term.selector)} also counts the pods of {other}, so {effect}"
-        )
-        return (
-            "spread-selector-too-broad",
-            observation,
-            f"set {field} to {own_labels(workload)}",
-            field,
-        )
-
-    strategy = workload.spec.get("strategy") or {}
-    replicas = inventory.wanted(workload)
-    if workload.kind != "Deployment" or strategy.get("type") == "Recreate":
-        return None
-
-    surge = min(
-        replicas,
-        scaled((strategy.get("rollingUpdate") or {}).get("maxSurge", "25%"), replicas, up=True),
-    )
-    remaining_domains = len(topology.domains(topology.specs(workload), term.key)) - 1
-    # The last new pod joins all others only if each other domain still has enough old pods.
-    if 0 < remaining_domains * (replicas - term.max_skew) <= surge:
-        field = f"{term.field}.matchLabelKeys"
-        effect = f"all {replicas} new pods may end up in one {domain}"
-        observation = (
-            f"the constraint also counts the old pods during a rolling update, so {effect}"
-        )
-        return (
-            "spread-counts-old-pods",
-            observation,
-            f"set {field}: [{revision_labels()[workload.kind]}]",
-            field,
-        )
-    return None
-
-
-def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Workload | None:
-    """A workload that the selector matches too. Those behind a common Service or of one operator are meant to be
-    spread together, such as a canary or one StatefulSet for each zone."""
-    if workload.operator or workload.controllers:
-        return None
-
-    for other in islice(
-        inventory.indexes.template_labels(workload.namespace).select(term.selector), COMPARED
-    ):
-        if (
-            str(other) == str(workload)
-            or not other.scalable
-            or not other.replicas
-            or other.labels == workload.labels
-        ):
-            continue
-
-        services = {service["metadata"]["name"] for service in inventory.services_of(other)}
-        if services.isdisjoint(
-            service["metadata"]["name"] for service in inventory.services_of(workload)
-        ):
-            return other
-    return None
-
-
-def _spread_remedy(
-    topology: Topology, workload: Workload, key: str, *, restart: bool = False
-) -> str:
-    """Removes what confines the workload, then adds a constraint unless it has one."""
-    replicas = topology.inventory.wanted(workload)
-    steps = []
-    cause = confinement(topology, workload, key)
-    if cause:
-        steps.append(cause.remedy)
-
-    terms = [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
-    binding = [term for term in terms if term.binds(max(2, replicas))]
-    if not binding:
-        label = revision_labels().get(workload.kind)
-        revision = f", matchLabelKeys: [{label}]" if label else ""
-        # The API server rejects two constraints with the same topologyKey and whenUnsatisfiable.
-        existing = next(
-            (
-                term.field
-                for term in terms
-                if term.is_constraint and (term.selects_self or term.hard)
-            ),
-            "",
-        )
-        is_safe = cause or not _could_block(topology, workload, key)
-        mode = (
-            "DoNotSchedule"
-            if is_safe
-            else "ScheduleAnyway (DoNotSchedule could leave a pod Pending)"
-        )
-        step = (
-            f"{f'change {existing} to' if existing else f'add to {CONSTRAINTS}'}: topologyKey: {key}, maxSkew: 1, "
-            f"whenUnsatisfiable: {mode}, nodeTaintsPolicy: Honor, labelSelector: {own_labels(workload)}{revision}"
-        )
-        # DoNotSchedule excludes the nodes that lack the label.
-        labeled = topology.inventory.domains_by_node(key)
-        nodes = (
-            ()
-            if len(labeled) == len(topology.nodes)
-            else topology.matching(topology.specs(workload)[0])
-        )
-        unlabeled = [node for node in nodes if node not in labeled]
-        if unlabeled:
-            steps.append(
-                f"label {min(unlabeled)} and all other nodes with {key}, or the constraint excludes them"
-            )
-        steps.append(step)
-    elif gap := _gap(topology, workload, binding[0]):
-        steps.append(gap[2])
-
-    if restart and not (cause and cause.code == "volume-affinity"):
-        steps.append("restart the pods one at a time, so that the scheduler spreads them")
-    return "; then ".join(steps)
-
-
-def _could_block(topology: Topology, workload: Workload, key: str) -> bool:
-    """Whether a new required constraint could conflict with the others. One over nodes comes with one over zones."""
-    constraint = {"nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": workload.labels}}
-    kept = {
-        t.key: t.obj | {"nodeTaintsPolicy": "Honor"}
-        for t in terms_of(workload)
-        if t.is_constraint and t.hard
-    }
-    zones = {ZONE: constraint | {"topologyKey": ZONE}} if topology.zoned else {}
-    return spreading.blocks(
-        topology, workload, [*(zones | kept | {key: constraint | {"topologyKey": key}}).values()]
-    )
 
 
 def placed(inventory: Inventory, workload: Workload, key: str) -> Counter[str]:
@@ -387,10 +269,11 @@ def check_placement(inventory: Inventory, judge: Judge) -> None:
 
 @for_any_kind
 def placement(inventory: Inventory) -> Iterator[Finding]:
-    return _over_places(Topology(inventory), _check_placement)
+    return _over_places(Topology(inventory), _judge_placement)
 
 
-def _check_placement(topology: Topology, workload: Workload, key: str) -> Finding:
+def _judge_placement(topology: Topology, workload: Workload, key: str) -> Finding:
+    """Judges whether the ready replicas run in two domains of ``key`` now."""
     domain = PLACES[key]
     subject = f"{workload} over {domain}s"
     if key == ZONE and not topology.zoned:
@@ -398,19 +281,28 @@ def _check_placement(topology: Topology, workload: Workload, key: str) -> Findin
 
     counts = placed(topology.inventory, workload, key)
     domain_count = len(counts.keys() - {UNKNOWN})
-    if domain_count < 2 and counts[UNKNOWN]:
+    is_spread = domain_count >= 2
+    if not is_spread and counts[UNKNOWN]:
         return _inconclusive(workload, subject, counts, key)
 
+    if domain_count:
+        code = "replicas-colocated"
+        cause = f"its ready replicas share one {domain}"
+    else:
+        code = "no-ready-replica"
+        cause = "no replica is ready"
+
+    remedy = "" if is_spread else _placement_remedy(topology, workload, key, counts)
     return Finding.that(
-        domain_count >= 2,
+        is_spread,
         subject,
         f"{counts.total()} of {workload.replicas} replicas are ready: {_listed(counts)}",
         rule=f"the replicas of a workload run on two {domain}s or more",
-        remedy=_placement_remedy(topology, workload, key, counts) if domain_count < 2 else "",
+        remedy=remedy,
         about=workload,
         name=str(workload),
-        cause=f"its ready replicas share one {domain}" if domain_count else "no replica is ready",
-        code=f"{'replicas-colocated' if domain_count else 'no-ready-replica'}:{domain}",
+        cause=cause,
+        code=f"{code}:{domain}",
     )
 
 
@@ -451,50 +343,61 @@ def losses(inventory: Inventory) -> Iterator[Finding]:
             yield Finding.not_applicable(workload, reason)
             continue
 
-        for key, domain in PLACES.items():
-            if key == ZONE and not topology.zoned:
-                yield Finding.skipped(f"{workload} without a zone", ONE_ZONE, about=workload)
-                continue
-
-            counts = placed(inventory, workload, key)
-            total = counts.total()
-            unknown = counts[UNKNOWN]
-            domain_counts = [(count, name) for name, count in counts.items() if name != UNKNOWN]
-            lost, worst = max(domain_counts, default=(0, UNKNOWN))
-            need, why = _need(inventory, workload, key, worst, totals)
-            subject = (
-                f"{workload} without {domain} {worst}"
-                if domain_counts
-                else f"{workload} without one {domain}"
-            )
-            if total - lost >= need > total - lost - unknown:  # it depends on where the others are
-                yield _inconclusive(workload, subject, counts, key)
-                continue
-
-            remaining = f"{'fewer' if total > lost else 'no'} ready replicas would remain, {need} must ({why})"
-            code = "below-min-available" if total > lost else "no-replica-remains"
-            yield Finding.that(
-                total - lost >= need,
-                subject,
-                f"{total - lost} of {total} ready replicas would remain, {need} must stay available ({why}); "
-                f"now {_listed(counts)}",
-                rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
-                remedy=_placement_remedy(topology, workload, key, counts, need)
-                if total - lost < need
-                else "",
-                about=workload,
-                name=str(workload),
-                cause=remaining if total else "no replica is ready",
-                code=f"{code if total else 'no-ready-replica'}:{domain}",
-            )
+        for key in PLACES:
+            yield _judge_loss(topology, workload, key, totals)
 
     yield from left_out(inventory)
+
+
+def _judge_loss(topology: Topology, workload: Workload, key: str, totals: _Totals) -> Finding:
+    """Judges the loss of the domain that has the most ready replicas."""
+    if key == ZONE and not topology.zoned:
+        return Finding.skipped(f"{workload} without a zone", ONE_ZONE, about=workload)
+
+    domain = PLACES[key]
+    counts = placed(topology.inventory, workload, key)
+    known = [(count, name) for name, count in counts.items() if name != UNKNOWN]
+    lost, worst = max(known, default=(0, UNKNOWN))
+    subject = (
+        f"{workload} without {domain} {worst}" if known else f"{workload} without one {domain}"
+    )
+
+    total = counts.total()
+    remaining = total - lost
+    need, why = _required_replicas(topology.inventory, workload, key, worst, totals)
+    is_enough = remaining >= need
+    if is_enough and remaining - counts[UNKNOWN] < need:  # it depends on where the others are
+        return _inconclusive(workload, subject, counts, key)
+
+    if remaining:
+        code = "below-min-available"
+        cause = f"fewer ready replicas would remain, {need} must ({why})"
+    elif total:
+        code = "no-replica-remains"
+        cause = f"no ready replicas would remain, {need} must ({why})"
+    else:
+        code = "no-ready-replica"
+        cause = "no replica is ready"
+
+    remedy = "" if is_enough else _placement_remedy(topology, workload, key, counts, need)
+    return Finding.that(
+        is_enough,
+        subject,
+        f"{remaining} of {total} ready replicas would remain, {need} must stay available ({why}); "
+        f"now {_listed(counts)}",
+        rule=f"the loss of one {domain} leaves as many ready replicas as the service needs",
+        remedy=remedy,
+        about=workload,
+        name=str(workload),
+        cause=cause,
+        code=f"{code}:{domain}",
+    )
 
 
 def _placement_remedy(
     topology: Topology, workload: Workload, key: str, counts: Counter[str], need: int = 1
 ) -> str:
-    """The steps that this workload still needs, so that ``need`` replicas survive the loss of a domain."""
+    """Returns the steps that this workload still needs, so that ``need`` replicas survive the loss of a domain."""
     replicas = workload.replicas
     steps = []
     if counts.total() < replicas:
@@ -503,21 +406,17 @@ def _placement_remedy(
         steps.append("add a second node")
 
     domains = max(2, len(topology.domains(topology.specs(workload), key)))
-    if replicas - math.ceil(replicas / domains) < need:  # even a perfect spread is not enough
+    even_share = math.ceil(replicas / domains)
+    if replicas - even_share < need:  # even a perfect spread is not enough
         enough = math.ceil(need * domains / (domains - 1))
-        scale_up = shared_claims.qualified(
-            workload, f"run at least {enough} replicas (spec.replicas)"
-        )
-        steps.append(
-            scale_up
-            if need == 1
-            else f"{scale_up}, or lower minAvailable if the service needs fewer"
-        )
+        step = shared_claims.qualified(workload, f"run at least {enough} replicas (spec.replicas)")
+        if need > 1:
+            step = f"{step}, or lower minAvailable if the service needs fewer"
+        steps.append(step)
 
-    uneven = max(counts.values(), default=0) > math.ceil(replicas / domains)
-    return "; then ".join(
-        filter(None, [*steps, _spread_remedy(topology, workload, key, restart=uneven)])
-    )
+    is_uneven = max(counts.values(), default=0) > even_share
+    steps.append(spread_remedy(topology, workload, key, restart=is_uneven))
+    return "; then ".join(step for step in steps if step)
 
 
 def _inconclusive(workload: Workload, subject: str, counts: Counter[str], key: str) -> Finding:
@@ -525,7 +424,7 @@ def _inconclusive(workload: Workload, subject: str, counts: Counter[str], key: s
     return Finding.inconclusive(subject, reason, about=workload, name=str(workload))
 
 
-def _need(
+def _required_replicas(
     inventory: Inventory, workload: Workload, key: str, lost: str, totals: _Totals
 ) -> tuple[int, str]:
     """The number of replicas that a service requires, and its source. ``maxUnavailable`` limits drains and does not

@@ -99,18 +99,30 @@ def is_cache(workload: Workload) -> bool:
 
 def data_volumes(workload: Workload) -> list[str]:
     """Describes the volumes to which the pods may write data. Temporary files, caches and configuration are no data."""
+    descriptions = [*_claims(workload), *_local_data_volumes(workload)]
+    return list(dict.fromkeys(descriptions))
+
+
+def _local_data_volumes(workload: Workload) -> Iterator[str]:
+    """Describes the volumes that end with the pod or stay on its node, and whose path or name suggests data."""
     volumes = {volume.get("name"): volume for volume in workload.pod.get("volumes") or []}
-    local = [
-        f"{source} {mount['name']}"
-        for container in workload.default_containers
-        if not _PROXY.search(program_of(container))
-        for mount in container.get("volumeMounts") or []
-        for source in ("emptyDir", "hostPath", "ephemeral")
-        if source in volumes.get(mount.get("name"), {}) and not mount.get("readOnly")
-        if _DATA_PATH.search(path := f"{mount.get('mountPath')} {mount['name']}")
-        and not _SCRATCH_PATH.search(path)
-    ]
-    return list(dict.fromkeys([*_claims(workload), *local]))
+    for container in workload.default_containers:
+        if _PROXY.search(program_of(container)):
+            continue
+
+        for mount in container.get("volumeMounts") or []:
+            volume = volumes.get(mount.get("name"), {})
+            for source in ("emptyDir", "hostPath", "ephemeral"):
+                if source in volume and _may_hold_data(mount):
+                    yield f"{source} {mount['name']}"
+
+
+def _may_hold_data(mount: Object) -> bool:
+    if mount.get("readOnly"):
+        return False
+
+    words = f"{mount.get('mountPath')} {mount['name']}"
+    return bool(_DATA_PATH.search(words)) and not _SCRATCH_PATH.search(words)
 
 
 def may_keep_data(workload: Workload) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
+from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import scaled
@@ -103,64 +103,78 @@ def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
 def rollout(inventory: Inventory) -> Iterator[Finding]:
     """An update leaves enough replicas: its strategy is not Recreate, and maxUnavailable stays within the budget, which
     a rolling update ignores. With no unavailable replica, an additional pod must be able to start."""
+    room = _RoomForUpdates(inventory)
+    budgets = {subject(budget): budget for budget in inventory.budgets}
+    topology = Topology(inventory)
 
-    @cache
+    @cache  # one budget may select very many workloads
     def allowed(name: str) -> int:
         selected, stay = counts(inventory, budgets[name])
         return selected - stay
 
-    @cache
-    def next_pods() -> dict[int, NextPod]:
-        return {
-            id(pod.workload): pod
-            for pod in predict(inventory, lambda _: False)
-            if isinstance(pod, NextPod)
-        }
+    for workload in inventory.workloads:
+        if not (workload.scalable and inventory.wanted(workload)):
+            continue
 
-    def with_room(workload: Workload, passed: Finding) -> Finding:
-        with suppress(Inconclusive, RequestError):
-            if value_at(inventory.nodes[0], "status.allocatable") and (
-                pod := next_pods().get(id(workload))
-            ):
-                is_needed = not rollouts.unavailable(workload, workload.replicas)
-                return placement.extra_pod(pod, is_needed=is_needed) or passed
-
-        return replace(
-            passed, seen=f"{passed.seen} (free resources are unknown, and not evaluated)"
-        )
-
-    placement = Placement(inventory, Lookup(inventory.objects))
-    budgets = {subject(budget): budget for budget in inventory.budgets}
-    topology = Topology(inventory)
-    for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
-        if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
-            result = Finding.skipped(
-                workload, f"the update strategy of this {workload.kind} is not evaluated"
-            )
-        elif workload.kind == "StatefulSet":
-            result = _stateful_rollout(workload)
-            if result.is_failed and inventory.indexes.replica_group(workload):
-                result = Finding.not_applicable(
-                    workload, "its operator updates it as one of several replicas"
-                )
-        elif inventory.must_run_alone(workload):
-            result = Finding.not_applicable(workload, ALONE)
-        elif value_at(workload.spec, "strategy.type") == "Recreate":
-            result = _recreate(inventory, topology, workload)
-        else:
-            result = _rolling(inventory, topology, workload, allowed)
-
-        if (
-            result.is_failed
-            and not result.code.startswith(_NO_SURGE)
-            and inventory.is_single_worker(workload)
-        ):
+        result = _judge_strategy(topology, workload, allowed)
+        # A worker may pause during an update, but the update must still be able to start.
+        is_interrupted = result.is_failed and not result.code.startswith(_NO_SURGE)
+        if is_interrupted and inventory.is_single_worker(workload):
             result = Finding.not_applicable(workload, SINGLE_WORKER)
         if result.is_passed and inventory.nodes:
-            result = _doubt(topology, workload) or with_room(workload, result)
+            result = _doubt(topology, workload) or room.judge(workload, result)
         yield result
 
     yield from unmanaged_pods.left_out(inventory)
+
+
+def _judge_strategy(
+    topology: Topology, workload: Workload, allowed: Callable[[str], int]
+) -> Finding:
+    """``allowed`` returns the number of evictions that a budget allows."""
+    inventory = topology.inventory
+    if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
+        reason = f"the update strategy of this {workload.kind} is not evaluated"
+        return Finding.skipped(workload, reason)
+
+    if workload.kind == "StatefulSet":
+        result = _judge_stateful_set(workload)
+        if result.is_failed and inventory.indexes.replica_group(workload):
+            reason = "its operator updates it as one of several replicas"
+            return Finding.not_applicable(workload, reason)
+        return result
+
+    if inventory.must_run_alone(workload):
+        return Finding.not_applicable(workload, ALONE)
+    if value_at(workload.spec, "strategy.type") == "Recreate":
+        return _judge_recreate(inventory, topology, workload)
+    return _judge_rolling_update(inventory, topology, workload, allowed)
+
+
+class _RoomForUpdates:
+    """Checks whether the nodes have the resources for the extra pod of an update."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+        self._placement = Placement(inventory, Lookup(inventory.objects))
+
+    def judge(self, workload: Workload, passed: Finding) -> Finding:
+        """Returns ``passed``, or a weaker finding if the pod may not fit."""
+        with suppress(Inconclusive, RequestError):
+            has_resources = value_at(self._inventory.nodes[0], "status.allocatable")
+            pod = self._next_pods.get(id(workload)) if has_resources else None
+            if pod:
+                is_needed = not rollouts.unavailable(workload, workload.replicas)
+                return self._placement.extra_pod(pod, is_needed=is_needed) or passed
+
+        observation = f"{passed.seen} (free resources are unknown, and not evaluated)"
+        return replace(passed, seen=observation)
+
+    @cached_property
+    def _next_pods(self) -> dict[int, NextPod]:
+        """By the id of the workload. Jobs and CronJobs are left out."""
+        pods = predict(self._inventory, lambda _: False)
+        return {id(pod.workload): pod for pod in pods if isinstance(pod, NextPod)}
 
 
 def _doubt(topology: Topology, workload: Workload) -> Finding | None:
@@ -185,7 +199,7 @@ def _doubt(topology: Topology, workload: Workload) -> Finding | None:
     return None
 
 
-def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
+def _judge_recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
         return Finding.not_applicable(
             workload, "its operator updates it as one of several replicas"
@@ -216,15 +230,16 @@ def _parameters(workload: Workload) -> tuple[str, Object]:
     custom = custom_kinds.of(workload)
     if custom:
         return custom.update_parameters(workload)
-    return "spec.strategy.rollingUpdate", (workload.spec.get("strategy") or {}).get(
-        "rollingUpdate"
-    ) or {}
+
+    strategy = workload.spec.get("strategy") or {}
+    return "spec.strategy.rollingUpdate", strategy.get("rollingUpdate") or {}
 
 
-def _rolling(
+def _judge_rolling_update(
     inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]
 ) -> Finding:
-    replicas, (path, parameters) = inventory.wanted(workload), _parameters(workload)
+    replicas = inventory.wanted(workload)
+    path, parameters = _parameters(workload)
     max_unavailable = parameters.get("maxUnavailable", "25%")
     unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
     if not unavailable and not scaled(parameters.get("maxSurge", "25%"), replicas, up=True):
@@ -248,11 +263,10 @@ def _rolling(
         field=f"{path}.maxUnavailable",
         code="max-unavailable-too-high",
     )
-    obstacle = (
-        None
-        if result.is_passed and unavailable
-        else surge.obstacle(inventory, topology.autoscalers, workload)
-    )
+    if result.is_passed and unavailable:
+        return result  # an old pod stops first, so the update needs no extra pod
+
+    obstacle = surge.obstacle(inventory, topology.autoscalers, workload)
     if obstacle is None:
         choices = shared_claims.decision(workload) if result.is_failed and replicas == 1 else ""
         # A surge pod would be a second replica.
@@ -265,8 +279,10 @@ def _rolling(
     elif unavailable:
         remedy = f"{obstacle.remedy} to make room for an extra pod; until then set {path}.maxUnavailable: 1"
     else:
-        remedy = f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
-        remedy += f"during an update; or {obstacle.remedy}"
+        remedy = (
+            f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
+            f"during an update; or {obstacle.remedy}"
+        )
 
     if unavailable:
         return replace(
@@ -274,9 +290,9 @@ def _rolling(
         )
 
     observation = (
-        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready"
+        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready, "
+        f"and {obstacle.reason}"
     )
-    observation += f", and {obstacle.reason}"
     if not obstacle.certain:
         return Finding.inconclusive(workload, observation)
 
@@ -285,7 +301,7 @@ def _rolling(
     return Finding.failed(workload, observation, rule=rule, remedy=remedy, field=path, code=code)
 
 
-def _stateful_rollout(workload: Workload) -> Finding:
+def _judge_stateful_set(workload: Workload) -> Finding:
     strategy = workload.spec.get("updateStrategy") or {}
     max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
     # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).

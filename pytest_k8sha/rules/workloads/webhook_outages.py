@@ -14,6 +14,7 @@ from pytest_k8sha.rules.workloads import admission_requests, pod_resources
 from pytest_k8sha.rules.workloads.admission_requests import NAME_LABEL, Request
 from pytest_k8sha.rules.workloads.model import Object, controller
 from pytest_k8sha.rules.workloads.webhooks import RULE, Hook
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 SYSTEM_NAMESPACES = ("kube-system", "calico-system", "cilium", "kube-flannel")
 """Where kube-proxy, DNS and the network plugin run. The API server reaches no Service without them."""
@@ -86,7 +87,7 @@ def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]
         if hook.fails and hook.webhook.get("rules"):
             yield from _cycle(hook, state)
             yield from _cluster_requests(hook, state)
-            yield from _port(hook)
+            yield from _judge_port(hook)
             yield from _ca_bundle(hook)
         elif not hook.fails:
             yield from _lease_timeout(hook, state)
@@ -94,35 +95,35 @@ def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]
     yield from _total_timeout(selected, state)
 
 
-def _port(hook: Hook) -> Iterator[Finding]:
+def _judge_port(hook: Hook) -> Iterator[Finding]:
+    """The Service of a webhook has the port that the API server calls, and its pods have the port that it targets."""
     spec = hook.service.get("spec")
     number = hook.webhook["clientConfig"]["service"].get("port", 443)
     if not spec or spec.get("type") == "ExternalName":
         return
 
-    port = next((p for p in spec.get("ports") or [] if p["port"] == number), None)
-    if port is None:
+    ports = [port for port in spec.get("ports") or [] if port["port"] == number]
+    if not ports:
         observation = (
             f"its Service has no port {number}, so every request that it matches is rejected"
         )
-        yield _failed(
-            hook,
-            "missing-port",
-            observation,
-            "set clientConfig.service.port to a port of the Service",
-        )
-    elif isinstance(target := port.get("targetPort"), str) and hook.pods:
-        containers = [
-            container for pod in hook.pods for container in pod_resources.containers(pod["spec"])
-        ]
-        if not any(
-            p.get("name") == target
-            for container in containers
-            for p in container.get("ports") or []
-        ):
-            observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
-            remedy = "set targetPort of the Service to a port of the pods"
-            yield _failed(hook, "missing-target-port", observation, remedy)
+        remedy = "set clientConfig.service.port to a port of the Service"
+        yield _failed(hook, "missing-port", observation, remedy)
+        return
+
+    # A port number need not be declared, but a name must.
+    target = ports[0].get("targetPort")
+    if isinstance(target, str) and hook.pods and target not in _port_names(hook.pods):
+        observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
+        remedy = "set targetPort of the Service to a port of the pods"
+        yield _failed(hook, "missing-target-port", observation, remedy)
+
+
+def _port_names(pods: Iterable[Object]) -> set[str | None]:
+    names: set[str | None] = set()
+    for pod in pods:
+        names.update(port.get("name") for port in ports_of(pod_resources.containers(pod["spec"])))
+    return names
 
 
 def _ca_bundle(hook: Hook) -> Iterator[Finding]:

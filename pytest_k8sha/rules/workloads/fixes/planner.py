@@ -33,12 +33,12 @@ class Planner:
     @cached_property
     def minor_version(self) -> int:
         """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
-        nodes = (*self.inventory.nodes, *self.inventory.resting)
-        versions = (
-            re.match(r"v1\.(\d+)", str(value_at(node, "status.nodeInfo.kubeletVersion")))
-            for node in nodes
-        )
-        return min((int(version[1]) if version else 0 for version in versions), default=0)
+        minors = []
+        for node in (*self.inventory.nodes, *self.inventory.resting):
+            version = str(value_at(node, "status.nodeInfo.kubeletVersion"))
+            match = re.match(r"v1\.(\d+)", version)
+            minors.append(int(match[1]) if match else 0)
+        return min(minors, default=0)
 
     def nodes_by_zone(self, workload: Workload) -> Counter[str]:
         """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""
@@ -59,13 +59,16 @@ class Planner:
     def may_create(self, namespace: str, *resources: str) -> bool:
         """Whether the quotas allow one more object that counts as each of ``resources``."""
         quotas = self.quotas(namespace)
-        statuses = [quota.get("status") or {} for quota in quotas or ()]
-        return quotas is not None and not any(
-            status["hard"][name] in {"0", (status.get("used") or {}).get(name)}
-            for status in statuses
-            for name in resources
-            if name in (status.get("hard") or {})
-        )
+        if quotas is None:
+            return False
+
+        for quota in quotas:
+            hard = value_at(quota, "status.hard") or {}
+            used = value_at(quota, "status.used") or {}
+            for name in resources:
+                if name in hard and hard[name] in {"0", used.get(name)}:
+                    return False
+        return True
 
     def workload(self, result: Finding) -> Workload | None:
         """The workload of a result, if users edit it directly. An operator would revert a patch, after a rollout."""

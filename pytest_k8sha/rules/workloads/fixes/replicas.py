@@ -11,7 +11,7 @@ from pytest_k8sha.rules.workloads.budget_arithmetic import desired_healthy
 from pytest_k8sha.rules.workloads.fixes import disruption_budgets, rollouts, spreading
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, is_editable, per_workload
 from pytest_k8sha.rules.workloads.fixes.spreading import REPLICAS
-from pytest_k8sha.rules.workloads.model import HOST, ZONE, Workload
+from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
 
@@ -89,45 +89,62 @@ def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] 
 
 @per_workload
 def scale_up(planner: Planner, workload: Workload) -> Fix | None:
-    """Goes to `REPLICAS` at once, since two replicas are a finding too."""
+    """Scales a workload to `REPLICAS` at once, since two replicas are a finding too."""
     if not _may_scale(planner, workload):
         return None
 
     spread = spreading.plan(planner, workload)
     budget = _budget_changes(planner, workload)
-    is_single = planner.inventory.wanted(workload) == 1
-    required = {HOST, ZONE} if planner.topology.zoned else {HOST}
-    if spread is None or budget is None or (is_single and {*spread.keys} != required):
+    if spread is None or budget is None:
         return None
 
-    spec = (
-        spread.patch(workload) if is_single or any(term.hard for term in terms_of(workload)) else {}
-    )
-    effects = [f"spread over {spread}"] if spec else []
-    effects += ["with a PodDisruptionBudget that allows one eviction"] * len(budget)
-    rollout = f"; {rollouts.side_effect(workload)}" if spec else ""
+    # More replicas must not bring a new finding about their spread.
+    is_single = planner.inventory.wanted(workload) == 1
+    required = {HOST, ZONE} if planner.topology.zoned else {HOST}
+    if is_single and set(spread.keys) != required:
+        return None
+
+    spec: Object = {}
+    if is_single or any(term.hard for term in terms_of(workload)):
+        spec = spread.patch(workload)
+
+    scaler = planner.inventory.indexes.autoscaler_of(workload)
+    details = []
+    if spec:
+        details.append(f", spread over {spread}")
+    if budget:
+        details.append(", with a PodDisruptionBudget that allows one eviction")
+    if is_single and not scaler:
+        details.append(", if its pods keep no state of their own")
+    if spec:
+        details.append(f"; {rollouts.side_effect(workload)}")
+
     stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
     if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
         spec = {"strategy": rollouts.surge_strategy(workload), **spec}
 
-    scaler = planner.inventory.indexes.autoscaler_of(workload)
-    condition = ", if its pods keep no state of their own" if is_single and not scaler else ""
+    def scale_to(replicas: int, fallback: Fix | None = None) -> Fix:
+        count = f"at least {replicas}" if scaler else str(replicas)
+        summary = f"Run {count} replicas of {workload}{''.join(details)}."
+        scaling = _scaling_changes(workload, scaler, replicas, spec)
+        return Fix(summary, (*scaling, *budget), fallback)
 
-    def to(replicas: int, fallback: Fix | None = None) -> Fix:
-        scaling = [changes.patch(workload.obj, {"spec": {"replicas": replicas, **spec}}, "merge")]
-        if scaler:
-            template = [changes.patch(workload.obj, {"spec": spec}, "merge")] if spec else []
-            scaling = [
-                *template,
-                changes.patch(scaler, {"spec": {"minReplicas": replicas}}, "merge"),
-            ]
+    fallback = scale_to(2) if is_single else None
+    return scale_to(REPLICAS, fallback)
 
-        count = f"Run {'at least ' if scaler else ''}{replicas} replicas of {workload}"
-        return Fix(
-            f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget), fallback
-        )
 
-    return to(REPLICAS, to(2) if is_single else None)
+def _scaling_changes(
+    workload: Workload, scaler: Object | None, replicas: int, spec: Object
+) -> list[Change]:
+    """Returns the patches that set the replica count, and merge ``spec`` into the workload."""
+    if not scaler:
+        return [changes.patch(workload.obj, {"spec": {"replicas": replicas, **spec}}, "merge")]
+
+    patches = []
+    if spec:
+        patches.append(changes.patch(workload.obj, {"spec": spec}, "merge"))
+    patches.append(changes.patch(scaler, {"spec": {"minReplicas": replicas}}, "merge"))
+    return patches
 
 
 def fix(planner: Planner, result: Finding) -> Fix | None:
@@ -166,7 +183,8 @@ def fix_budget(planner: Planner, result: Finding) -> Fix | None:
 
 def fix_domain_loss(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PLC-002, whose cause is the replica count, the budget or the placement."""
-    workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
+    workload = planner.workload(result)
+    cause, _, domain = result.code.partition(":")
     if workload is None or cause == "no-ready-replica":
         return None
 

@@ -13,13 +13,22 @@ from pytest_k8sha.rules.workloads.container_fields import field_path
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.objects import is_ready, value_at
 from pytest_k8sha.rules.workloads.scheduler.spread_terms import terms_of
-from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
+from pytest_k8sha.rules.workloads.scheduler.volumes import access_modes, claim_names, find_claim
 from pytest_k8sha.rules.workloads.state import DATA_PORTS, may_keep_data
 from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.workloads.model import Object, Workload
+    from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
+
+_COMPUTE_QUOTAS = {
+    "cpu",
+    "memory",
+    "requests.cpu",
+    "requests.memory",
+    "limits.cpu",
+    "limits.memory",
+}
 
 
 def holds_data(workload: Workload) -> bool:
@@ -73,12 +82,10 @@ def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
 def can_replace_pods(planner: Planner, workload: Workload) -> bool:
     """Whether all replicas are ready now, and a new pod would be admitted, scheduled and given its volumes."""
     inventory = planner.inventory
-    pods = planner.inventory.pods_of(workload)
-    if (
-        not pods
-        or not all(map(is_ready, pods))
-        or (workload.scalable and len(pods) != workload.replicas)
-    ):
+    pods = inventory.pods_of(workload)
+    if not pods or not all(map(is_ready, pods)):
+        return False
+    if workload.scalable and len(pods) != workload.replicas:
         return False
 
     strategy = workload.spec.get("updateStrategy") or {}
@@ -89,15 +96,14 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
         return False
 
     for name in claim_names(workload.pod):
-        claim = (
-            inventory.indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace) or {}
-        ).get(name)
-        if not {"ReadWriteMany", "ReadOnlyMany"} & {*(value_at(claim, "spec.accessModes") or ())}:
+        modes = access_modes(find_claim(inventory, workload.namespace, name))
+        if {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(modes):
             return False
 
-    constraints = [term for term in terms_of(workload) if term.hard and term.is_constraint]
-    if any(term.min_domains > 1 or not inventory.domains_by_node(term.key) for term in constraints):
-        return False
+    for term in terms_of(workload):
+        if term.hard and term.is_constraint:
+            if term.min_domains > 1 or not inventory.domains_by_node(term.key):
+                return False
 
     return bool(planner.nodes_by_zone(workload)) and _declares_quota_resources(planner, workload)
 
@@ -105,28 +111,24 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
 def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
     """A quota on CPU or memory rejects a new pod without that request or limit, even if older pods run without it."""
     quotas = planner.quotas(workload.namespace)
-    limited = {name for quota in quotas or () for name in value_at(quota, "spec.hard") or {}}
-    for name in limited & {
-        "cpu",
-        "memory",
-        "requests.cpu",
-        "requests.memory",
-        "limits.cpu",
-        "limits.memory",
-    }:
+    if quotas is None:
+        return False
+
+    limited: set[str] = set()
+    for quota in quotas:
+        limited.update(value_at(quota, "spec.hard") or {})
+
+    for name in limited & _COMPUTE_QUOTAS:
         part, _, resource = name.rpartition(".")
-        parts = {part or "requests", "limits"}
+        parts = {part or "requests", "limits"}  # a missing request defaults to the limit
         defaults = planner.inventory.defaults(workload.namespace)
-        containers = (
-            []
-            if any(resource in defaults[key] for key in parts)
-            else pod_resources.containers(workload.pod)
-        )
-        if not all(
-            any(value_at(c, f"resources.{key}.{resource}") for key in parts) for c in containers
-        ):
-            return False
-    return quotas is not None
+        if any(resource in defaults[key] for key in parts):
+            continue
+
+        for container in pod_resources.containers(workload.pod):
+            if not any(value_at(container, f"resources.{key}.{resource}") for key in parts):
+                return False
+    return True
 
 
 @per_workload
@@ -184,12 +186,13 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
     if workload is None or workload.kind != "Deployment" or not can_replace_pods(planner, workload):
         return None
 
+    # The strategy may be what keeps two pods from running at once.
     inventory = planner.inventory
     recreated = is_recreated(workload)
-    if singletons.exemption(workload.pod) or (
-        recreated and (inventory.wanted(workload) == 1 or holds_data(workload))
-    ):
-        return None  # the strategy may be what keeps two pods from running at once
+    if singletons.exemption(workload.pod):
+        return None
+    if recreated and (inventory.wanted(workload) == 1 or holds_data(workload)):
+        return None
 
     # A constraint that counts the old pods can block a surge pod, and leaves the new pods unevenly spread.
     counts_old_pods = any(
@@ -198,19 +201,21 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
     if has_room(planner, workload) and not counts_old_pods:
         strategy = surge_strategy(workload)
         summary = f"Let updates of {workload} start a new pod before they stop one"
-    else:
-        allowed = [
-            total - stay
-            for total, stay in (counts(inventory, b) for b in inventory.budgets_of(workload))
-        ]
-        if recreated or min([inventory.wanted(workload) - 1, *allowed]) < 1:
-            return None
-
+    elif not recreated and _may_stop_one_pod(inventory, workload):
         strategy = {"rollingUpdate": {"maxUnavailable": 1}}
         summary = f"Let updates of {workload} stop one pod at a time"
+    else:
+        return None
 
     effect = "; two versions then run side by side during an update" if recreated else ""
-    return Fix(
-        f"{summary}{effect}.",
-        (changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge"),),
-    )
+    change = changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge")
+    return Fix(f"{summary}{effect}.", (change,))
+
+
+def _may_stop_one_pod(inventory: Inventory, workload: Workload) -> bool:
+    """Whether a replica remains, and as many as each budget requires."""
+    for budget in inventory.budgets_of(workload):
+        selected, stay = counts(inventory, budget)
+        if selected <= stay:
+            return False
+    return inventory.wanted(workload) > 1

@@ -13,7 +13,11 @@ from pytest_k8sha.rules.workloads.fixes.planner import Planner, per_workload
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.scheduler.search import Scheduling
-from pytest_k8sha.rules.workloads.scheduler.spread_terms import REQUIRED, required_terms, terms_of
+from pytest_k8sha.rules.workloads.scheduler.spread_terms import (
+    required_affinity,
+    required_terms,
+    terms_of,
+)
 from pytest_k8sha.rules.workloads.scheduler.topology import PLACES, Topology
 from pytest_k8sha.rules.workloads.scheduler.volumes import claim_names
 
@@ -53,88 +57,109 @@ class Spread:
 def plan(planner: Planner, workload: Workload) -> Spread | None:
     """Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
     could leave a pod Pending, or move it away from its data."""
-    terms = list(terms_of(workload))
-    if (
-        planner.minor_version < SINCE
-        or not workload.scalable
-        or _has_other_restrictions(planner, workload)
-    ):
+    if planner.minor_version < SINCE or not workload.scalable:
+        return None
+    if _has_other_restrictions(planner, workload):
         return None
 
-    zones = planner.nodes_by_zone(workload)
+    keys = _possible_keys(planner, workload)
+    if not keys:
+        return None
+
     replicas = max(2, planner.inventory.wanted(workload))
-    possible = {HOST: zones.total() > 1, ZONE: len(zones) > 1 and "" not in zones}
-    keys = [
-        key for key in PLACES if possible[key] and not confinement(planner.topology, workload, key)
-    ]
-    bound = {term.key for term in terms if term.binds(replicas)}
-    for required in ({*keys}, {*keys} & bound or {*keys[-1:]}) if keys else ():
-        constraints = [
-            _complete(workload, term.obj) if term.key in keys and term.binds(replicas) else term.obj
-            for term in terms
-            if term.is_constraint
-            and (term.key in bound or term.key not in keys or not (term.hard or term.selects_self))
-        ]
-        for key in (key for key in keys if key not in bound):
-            mode = {"whenUnsatisfiable": "DoNotSchedule" if key in required else "ScheduleAnyway"}
-            added = {
-                "topologyKey": key,
-                "maxSkew": 1,
-                **mode,
-                "labelSelector": workload.spec["selector"],
-            }
-            constraints.append(_complete(workload, added))
+    bound = {term.key for term in terms_of(workload) if term.binds(replicas)}
+    # If not both can be required: what is required already, or else the zones, which imply the nodes.
+    fallback = bound.intersection(keys) or {keys[-1]}
+    for required in (set(keys), fallback):
+        constraints = _kept_constraints(workload, keys, bound, replicas)
+        for key in keys:
+            if key not in bound:
+                constraints.append(_new_constraint(workload, key, is_required=key in required))
 
         if not blocks(planner.topology, workload, constraints):
             return Spread(constraints, tuple(keys))
     return None
 
 
+def _possible_keys(planner: Planner, workload: Workload) -> list[str]:
+    """Returns those of `HOST` and `ZONE` of which the pods can use at least two domains."""
+    zones = planner.nodes_by_zone(workload)
+    keys = []
+    if zones.total() > 1:
+        keys.append(HOST)
+    if len(zones) > 1 and "" not in zones:  # a constraint would exclude the nodes without a zone
+        keys.append(ZONE)
+    return [key for key in keys if not confinement(planner.topology, workload, key)]
+
+
+def _kept_constraints(
+    workload: Workload, keys: list[str], bound: set[str], replicas: int
+) -> list[Object]:
+    """Returns the constraints that no new one replaces. ``bound`` are the keys over which a term already spreads."""
+    kept = []
+    for term in terms_of(workload):
+        if not term.is_constraint:
+            continue
+
+        gets_new_constraint = term.key in keys and term.key not in bound
+        if gets_new_constraint and (term.hard or term.selects_self):
+            continue
+
+        if term.key in keys and term.binds(replicas):
+            kept.append(_complete(workload, term.obj))
+        else:
+            kept.append(term.obj)
+    return kept
+
+
+def _new_constraint(workload: Workload, key: str, *, is_required: bool) -> Object:
+    constraint = {
+        "topologyKey": key,
+        "maxSkew": 1,
+        "whenUnsatisfiable": "DoNotSchedule" if is_required else "ScheduleAnyway",
+        "labelSelector": workload.spec["selector"],
+    }
+    return _complete(workload, constraint)
+
+
 def _has_other_restrictions(planner: Planner, workload: Workload) -> bool:
     """Whether volumes or other pods also decide where a pod may run."""
     pod = workload.pod
-    has_volumes = any(claim_names(pod)) or any(
-        "hostPath" in volume for volume in pod.get("volumes") or []
-    )
-    has_affinity = value_at(pod, f"affinity.podAffinity.{REQUIRED}")
-    return bool(has_volumes or has_affinity or planner.topology.other_pods(workload))
+    if any(claim_names(pod)) or any("hostPath" in volume for volume in pod.get("volumes") or []):
+        return True
+    return bool(required_affinity(pod, "podAffinity") or planner.topology.other_pods(workload))
 
 
 def blocks(topology: Topology, workload: Workload, constraints: list[Object]) -> bool:
-    """Whether one of these constraints may keep a pod Pending, at the lowest or the highest number of replicas. A
-    Deployment places its new pods afresh; a StatefulSet starts from its current placement."""
+    """Whether one of these constraints may keep a pod Pending, at the lowest or the highest number of replicas."""
     spec = workload.pod | {"topologySpreadConstraints": constraints}
     template = {"metadata": {"labels": workload.labels}, "spec": spec}
     terms = required_terms(Workload(workload.obj, template))
+
+    # The emptiest domain of a single such constraint always has a node, unless it counts nodes that the pods exclude.
+    if len(terms) == 1 and terms[0].honors and terms[0].min_domains == 1:
+        if not topology.volumes(workload):
+            return terms[0].obj.get("nodeAffinityPolicy") == "Ignore"
+
+    # A Deployment places its new pods afresh; a StatefulSet starts from its current placement.
     inventory = topology.inventory
     pods = [] if workload.kind == "Deployment" else inventory.pods_of(workload)
     most = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0
-    if (
-        len(terms) == 1
-        and terms[0].honors
-        and terms[0].min_domains == 1
-        and not topology.volumes(workload)
-    ):
-        # else its emptiest domain always has a node.
-        return terms[0].obj.get("nodeAffinityPolicy") == "Ignore"
-
-    return any(
-        any(term.is_constraint for term in obstacle.terms)
-        or not (obstacle.terms or obstacle.certain)
-        for replicas in {max(REPLICAS, workload.replicas), max(most, workload.replicas)}
-        for obstacle in Scheduling(topology, workload, pods, replicas, terms).obstacles()
-    )
+    for replicas in {max(REPLICAS, workload.replicas), max(most, workload.replicas)}:
+        for obstacle in Scheduling(topology, workload, pods, replicas, terms).obstacles():
+            has_given_up = not (obstacle.terms or obstacle.certain)
+            if has_given_up or any(term.is_constraint for term in obstacle.terms):
+                return True
+    return False
 
 
 def _complete(workload: Workload, constraint: Object) -> Object:
     """Makes a constraint ignore lost nodes, and the old pods of a Deployment."""
+    completed = {**constraint, "nodeTaintsPolicy": "Honor"}
     keys = constraint.get("matchLabelKeys") or []
-    revision = (
-        {"matchLabelKeys": [*keys, REVISION]}
-        if workload.kind == "Deployment" and REVISION not in keys
-        else {}
-    )
-    return {**constraint, "nodeTaintsPolicy": "Honor", **revision}
+    if workload.kind == "Deployment" and REVISION not in keys:
+        completed["matchLabelKeys"] = [*keys, REVISION]
+    return completed
 
 
 @per_workload
@@ -156,7 +181,8 @@ def over(planner: Planner, workload: Workload, domain: str) -> Fix | None:
 
 def fix(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-SPR-001, AVL-SPR-002 and AVL-PLC-001."""
-    workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
+    workload = planner.workload(result)
+    cause, _, domain = result.code.partition(":")
     if workload and cause in CODES:
         return over(planner, workload, domain)
     return None

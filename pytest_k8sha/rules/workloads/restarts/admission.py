@@ -76,7 +76,28 @@ class Admission:
             yield pod.passed("Pod Security, LimitRanges and ResourceQuotas admit a replacement pod")
 
     def configured(self, pod: NextPod) -> Iterator[Finding]:
-        """Check ValidatingAdmissionPolicies and validating webhooks. Those that cannot be evaluated are named."""
+        """Checks ValidatingAdmissionPolicies and validating webhooks. Those that cannot be evaluated are named."""
+        denials = self._denials(pod)
+        for name, reason in denials.items():
+            if not reason:
+                continue
+
+            code = f"denied:{name.replace(' ', '/')}"
+            observation = f"{name} denies a new pod: {reason}"
+            command = _message_command(pod) if reason == _WITHHELD else ""
+            remedy = f"make the pod template comply with {name}{command}"
+            yield self._unless_mutated(pod, pod.failed(code, observation, "", remedy))
+
+        undecided = sorted(name for name, reason in denials.items() if reason is None)
+        if undecided:
+            yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
+        elif not denials:
+            yield pod.passed("no admission policy applies to its pods")
+        elif not any(denials.values()):
+            yield pod.passed(f"admitted by {', '.join(denials)}")
+
+    def _denials(self, pod: NextPod) -> dict[str, str | None]:
+        """Returns why each policy and webhook denies a pod: empty if it admits the pod, and None if that is unknown."""
         request = self._request(pod)
         enforced = bound(self.lookup, POLICY, request, self.relaxed)
         policies = {f"{POLICY} {policy['metadata']['name']}": policy for policy in enforced}
@@ -84,45 +105,42 @@ class Admission:
         if self.dry_run and not self.is_copy:  # an injector can reject a pod too
             webhooks += self._webhooks("Mutating", request)
 
-        denials = {
-            name: denial(policy, request) for name, policy in policies.items()
-        } | dict.fromkeys(webhooks)
+        denials = {name: denial(policy, request) for name, policy in policies.items()}
+        denials |= dict.fromkeys(webhooks)
+        if denials:
+            denials |= self._dry_run_denials(pod, policies, denials)
+
+        # No webhook runs on a copy, and its relaxed policies differ from those of the source.
+        if self.is_copy:
+            redacted = policies.keys() & {f"{POLICY} {name}" for name in self.relaxed}
+            denials |= dict.fromkeys([*redacted, *webhooks])
+        return denials
+
+    def _dry_run_denials(
+        self, pod: NextPod, policies: dict[str, Object], denials: dict[str, str | None]
+    ) -> dict[str, str]:
+        """Returns those of the ``denials`` that the API server decides. It names only the first one that denies."""
         # A dry run is not sent by the pod's controller, so it cannot decide policies that depend on the user.
         by_user = {
             name for name, policy in policies.items() if _READS_USER.search(str(policy["spec"]))
         }
-        answer = self._server_denial(pod) if denials else None
+        answer = self._server_denial(pod)
         if answer == "":
-            denials |= dict.fromkeys(denials.keys() - by_user, "")
-        elif (match := _DENIER.search(answer or "")) and f"{match[1]} {match[2]}" not in by_user:
-            name = f"{match[1]} {match[2]}"
-            fixed = map(message, value_at(policies.get(name), "spec.validations") or ())
-            denials[name] = next(
-                (text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD
-            )
+            return dict.fromkeys(denials.keys() - by_user, "")
 
-        if self.is_copy:
-            redacted = policies.keys() & {f"{POLICY} {name}" for name in self.relaxed}
-            denials |= dict.fromkeys([*redacted, *webhooks])
+        match = _DENIER.search(answer or "")
+        if not match:
+            return {}
+        name = f"{match[1]} {match[2]}"
+        if name in by_user:
+            return {}
 
-        for name, reason in denials.items():
-            if reason:
-                code = f"denied:{name.replace(' ', '/')}"
-                observation = f"{name} denies a new pod: {reason}"
-                command = _message_command(pod) if reason == _WITHHELD else ""
-                result = pod.failed(
-                    code, observation, "", f"make the pod template comply with {name}{command}"
-                )
-                yield self._unless_mutated(pod, result)
-
-        undecided = sorted(name for name, reason in denials.items() if reason is None)
-        if undecided:
-            yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
-        elif not any(denials.values()):
-            names = ", ".join(denials)
-            yield pod.passed(
-                f"admitted by {names}" if denials else "no admission policy applies to its pods"
-            )
+        # The server's text is shown only if it is a fixed message of the policy.
+        for validation in value_at(policies.get(name), "spec.validations") or ():
+            text = message(validation)
+            if text == match[3].strip():
+                return {name: text}
+        return {name: denials.get(name) or _WITHHELD}
 
     def mutators(self, pod: NextPod) -> list[str]:
         """The webhooks and policies that may change the pod."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 
 if TYPE_CHECKING:
@@ -32,35 +33,32 @@ class Lookup:
         return self.by_name(kind, namespace).get(name) or self.by_name(kind).get(name)
 
     def by_name(self, kind: str, namespace: str = "") -> dict[str, Object]:
+        """Returns the objects of a namespace, or those of a cluster-scoped kind."""
         if kind not in self._objects:
-            index = self._objects[kind] = {}
-            group = (
-                "admissionregistration.k8s.io"
-                if kind.startswith(("Validating", "Mutating"))
-                else ""
-            )
-            try:
-                for obj in self._list_kind(_GROUPS.get(kind, group), kind):
-                    index.setdefault(obj["metadata"].get("namespace", ""), {})[
-                        obj["metadata"]["name"]
-                    ] = obj
-            except (RequestError, Inconclusive) as error:
-                hint = (
-                    "; `k8sha rbac --secrets` prints a role that may read them"
-                    if kind == "Secret"
-                    else ""
-                )
-                self._errors[kind] = f"the {kind} objects are unknown: {error}{hint}"
+            self._load(kind)
         if kind in self._errors:
             raise Inconclusive(self._errors[kind])
 
         return self._objects[kind].get(namespace, {})
 
+    def _load(self, kind: str) -> None:
+        group = _GROUPS.get(kind, "")
+        if kind.startswith(("Validating", "Mutating")):
+            group = "admissionregistration.k8s.io"
+
+        index = self._objects[kind] = {}
+        try:
+            for obj in self._list_kind(group, kind):
+                metadata = obj["metadata"]
+                index.setdefault(metadata.get("namespace", ""), {})[metadata["name"]] = obj
+        except (RequestError, Inconclusive) as error:
+            hint = ""
+            if kind == "Secret":
+                hint = "; `k8sha rbac --secrets` prints a role that may read them"
+            self._errors[kind] = f"the {kind} objects are unknown: {error}{hint}"
+
     def volume_of(self, claim: str, namespace: str) -> Object | None:
-        """The PersistentVolume that a claim is bound to."""
-        name = (
-            (self.find("PersistentVolumeClaim", claim, namespace) or {})
-            .get("spec", {})
-            .get("volumeName")
-        )
+        """Returns the PersistentVolume that a claim is bound to."""
+        obj = self.find("PersistentVolumeClaim", claim, namespace)
+        name = value_at(obj, "spec.volumeName")
         return self.find("PersistentVolume", name) if name else None

@@ -152,49 +152,54 @@ class NextPod:
 def predict(
     inventory: Inventory, is_selected: Callable[[str], bool]
 ) -> Iterator[NextPod | Finding]:
-    """Yield the next pod of each workload, CronJob and active Job, or the reason why it creates none."""
-    jobs, cron_jobs = (
-        [
-            obj
-            for obj in inventory.objects("batch", kind)
-            if is_selected(obj["metadata"]["namespace"])
-        ]
-        for kind in ("Job", "CronJob")
-    )
+    """Yields the next pod of each workload, CronJob and active Job, or the reason why it creates none."""
+
+    def selected(kind: str) -> list[Object]:
+        objects = inventory.objects("batch", kind)
+        return [obj for obj in objects if is_selected(obj["metadata"]["namespace"])]
+
+    jobs = selected("Job")
+    cron_jobs = selected("CronJob")
     owners = {obj["metadata"].get("uid"): obj for obj in (*inventory.replica_sets, *jobs)}
+    for workload in (*inventory.workloads, *_batch_workloads(jobs, cron_jobs)):
+        yield _next_pod(inventory, workload, owners)
+
+
+def _batch_workloads(jobs: list[Object], cron_jobs: list[Object]) -> Iterator[Workload]:
+    """Yields each CronJob, which stands for its Jobs, and then the other active Jobs."""
     job_uids = grouped((owner_of(job).get("uid", ""), job["metadata"]["uid"]) for job in jobs)
-    for workload in (
-        *inventory.workloads,
-        *(
-            Workload(obj, controllers=tuple(job_uids.get(obj["metadata"]["uid"], ())))
-            for obj in cron_jobs
-        ),
-        *(
-            Workload(job)
-            for job in jobs
-            if value_at(job, "status.active") and owner_of(job).get("kind") != "CronJob"
-        ),
-    ):
-        pods = inventory.pods_of(workload)
-        spec = workload.obj.get("spec")
-        running = [pod for pod in pods if not is_terminated(pod)]
-        template = (
-            workload.template
-            or value_at(spec, "jobTemplate.spec.template")
-            or value_at(spec, "template")
-        )
-        if not value_at(template, "spec.containers"):
-            yield Finding.skipped(workload, "its pod template is not known")
-        elif not running and not _creates_pods(inventory, workload):
-            yield Finding.skipped(
-                workload, "it is suspended, scaled to 0 or selects no node", code="scaled-to-zero"
-            )
-        else:
-            current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
-            sample = newest(current) if current else None
-            yield NextPod(
-                workload, template, sample, running, inventory.indexes.limits[workload.namespace]
-            )
+    for cron_job in cron_jobs:
+        controllers = job_uids.get(cron_job["metadata"]["uid"], ())
+        yield Workload(cron_job, controllers=tuple(controllers))
+
+    for job in jobs:
+        if value_at(job, "status.active") and owner_of(job).get("kind") != "CronJob":
+            yield Workload(job)
+
+
+def _next_pod(
+    inventory: Inventory, workload: Workload, owners: Mapping[object, Object]
+) -> NextPod | Finding:
+    spec = workload.obj.get("spec")
+    template = (
+        workload.template
+        or value_at(spec, "jobTemplate.spec.template")
+        or value_at(spec, "template")
+    )
+    if not value_at(template, "spec.containers"):
+        return Finding.skipped(workload, "its pod template is not known")
+
+    pods = inventory.pods_of(workload)
+    running = [pod for pod in pods if not is_terminated(pod)]
+    if not running and not _creates_pods(inventory, workload):
+        reason = "it is suspended, scaled to 0 or selects no node"
+        return Finding.skipped(workload, reason, code="scaled-to-zero")
+
+    current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
+    sample = newest(current) if current else None
+    return NextPod(
+        workload, template, sample, running, inventory.indexes.limits[workload.namespace]
+    )
 
 
 def _creates_pods(inventory: Inventory, workload: Workload) -> bool:

@@ -70,6 +70,11 @@ def _canonical(host: str) -> str:
     return _HUB if host == f"index.{_HUB}" else host
 
 
+def _pulled_images(pod: NextPod) -> list[str]:
+    pulling = [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"]
+    return sorted({container.get("image", "") for container in pulling})
+
+
 class Registries:
     """Contacts only the allowed hosts, and follows no redirect. ``all`` excludes loopback, which means the node."""
 
@@ -80,18 +85,14 @@ class Registries:
         self._deadline = clock.Deadline(TOTAL_TIMEOUT)
 
     def results(self, pods: Sequence[NextPod]) -> Iterator[Finding]:
-        """Yield a result for each image of each workload. Each image is requested once."""
-        pulled = (
-            (pod, [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"])
-            for pod in pods
-        )
-        uses = [
-            (pod, name, parse(name))
-            for pod, each in pulled
-            for name in sorted({c.get("image", "") for c in each})
-        ]
+        """Yields a result for each image of each workload. Each image is requested once."""
+        uses = []
+        for pod in pods:
+            uses += [(pod, name, parse(name)) for name in _pulled_images(pod)]
+
         images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})
         answers = dict(zip(images, parallel_map(self._answer, images, workers=4), strict=True))
+
         for pod, name, image in uses:
             if image is None:
                 yield pod.skipped(f"cannot parse the image name {name}")
@@ -101,12 +102,8 @@ class Registries:
                 yield pod.passed(f"image {name} exists")
             elif answers[image] is False:
                 text = f"the registry no longer has image {name}, so a node that must pull it cannot start the pod"
-                yield pod.failed(
-                    f"missing-image:{name}",
-                    text,
-                    "push the image again",
-                    "use an image that exists",
-                )
+                code = f"missing-image:{name}"
+                yield pod.failed(code, text, "push the image again", "use an image that exists")
             else:
                 yield pod.unknown(f"it is unknown whether image {name} exists: {answers[image]}")
 

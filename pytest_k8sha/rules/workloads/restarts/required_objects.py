@@ -80,22 +80,14 @@ def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[Finding]:
 
 
 def _references(pod: NextPod) -> list[Reference]:
-    generated = pod.claim_templates  # they replace volumes of the same name
+    """Returns the objects that a new pod of the workload needs, without those that Kubernetes creates again."""
+    specs = [pod.spec, pod.template["spec"]]
+    if pod.workload.derived:  # each pod of an operator may have its own references
+        specs += [running["spec"] for running in pod.pods]
+
     required = []
-    for spec in (
-        pod.spec,
-        pod.template["spec"],
-        *(p["spec"] for p in pod.pods if pod.workload.derived),
-    ):
-        volumes = [
-            volume for volume in spec.get("volumes") or () if volume["name"] not in generated
-        ]
-        required += references({**spec, "volumes": volumes})
-        classes = (
-            value_at(volume, "ephemeral.volumeClaimTemplate.spec.storageClassName")
-            for volume in volumes
-        )
-        required += [Reference("StorageClass", name) for name in classes if name]
+    for spec in specs:
+        required += _references_of_spec(spec, pod.claim_templates)
 
     # During a rollout, each ReplicaSet replaces its own pods.
     by_replica_set = {
@@ -104,35 +96,42 @@ def _references(pod: NextPod) -> list[Reference]:
     for running in by_replica_set.values():
         required += [r for r in references(running["spec"]) if r.kind in {"ConfigMap", "Secret"}]
 
-    required += [
-        Reference(_CLAIM, name) for replica in pod.distinct_pods for name in pod.claims_of(replica)
-    ]
-    return [reference for reference in dict.fromkeys(required) if reference[:2] not in _RECREATED]
+    for replica in pod.distinct_pods:
+        required += [Reference(_CLAIM, name) for name in pod.claims_of(replica)]
+
+    return [r for r in dict.fromkeys(required) if (r.kind, r.name) not in _RECREATED]
+
+
+def _references_of_spec(spec: Object, claim_templates: list[str]) -> list[Reference]:
+    # A claim template replaces the volume of the same name.
+    volumes = [v for v in spec.get("volumes") or () if v["name"] not in claim_templates]
+    required = list(references({**spec, "volumes": volumes}))
+    for volume in volumes:
+        name = value_at(volume, "ephemeral.volumeClaimTemplate.spec.storageClassName")
+        if name:
+            required.append(Reference("StorageClass", name))
+    return required
 
 
 def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list[Reference]]]:
+    """Yields the Secrets of the pod, then those of its volumes, each with their namespace."""
     required = _references(pod)
+
     # The Secrets Store CSI driver creates the Secrets of these classes when the pod mounts its volume.
-    classes = (
-        lookup.find(r.kind, r.name, pod.namespace)
-        for r in required
-        if r.kind == "SecretProviderClass"
-    )
-    synced = {
-        secret.get("secretName")
-        for obj in classes
-        for secret in value_at(obj, "spec.secretObjects") or ()
-    }
+    synced = set()
+    for reference in required:
+        if reference.kind == "SecretProviderClass":
+            obj = lookup.find(reference.kind, reference.name, pod.namespace)
+            synced |= {s.get("secretName") for s in value_at(obj, "spec.secretObjects") or ()}
     yield pod.namespace, [r for r in required if r.kind == "Secret" and r.name not in synced]
-    volumes = (lookup.volume_of(r.name, pod.namespace) for r in required if r.kind == _CLAIM)
-    sources = (value_at(volume, "spec.csi") or {} for volume in volumes)
-    names = {
-        (csi[key]["namespace"], csi[key]["name"])
-        for csi in sources
-        for key in _VOLUME_SECRETS
-        if key in csi
-    }
-    for namespace, name in sorted(names):
+
+    of_volumes = set()
+    for reference in required:
+        if reference.kind == _CLAIM:
+            csi = value_at(lookup.volume_of(reference.name, pod.namespace), "spec.csi") or {}
+            secrets = [csi[key] for key in _VOLUME_SECRETS if key in csi]
+            of_volumes |= {(secret["namespace"], secret["name"]) for secret in secrets}
+    for namespace, name in sorted(of_volumes):
         yield namespace, [Reference("Secret", name)]
 
 
