@@ -8,13 +8,11 @@ import signal
 
 def main() -> None:
     """The entry point of the command. Ends the process with the exit code of `pytest_k8sha.cli.app`."""
-    # imports and parsed documents create many objects, and hardly any cycles.
+    # Imports and parsed documents create many objects, and hardly any cycles.
     gc.set_threshold(150_000)
     # If the caller ignores it, the exit codes of children are lost.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-    from pytest_k8sha.cli import dataclass_methods
 
-    dataclass_methods.defer()
     from pytest_k8sha.cli.app import app
 
     try:

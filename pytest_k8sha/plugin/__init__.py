@@ -1,7 +1,7 @@
 """The pytest plugin. Every pytest run imports this module, so it imports almost nothing.
 
 A run that names no cluster and uses no fixture of this plugin only passes through the few hooks of this module.
-`session.activate` imports everything else and registers the other hooks.
+`activation.activate` imports everything else and registers the other hooks.
 """
 
 from __future__ import annotations
