@@ -104,7 +104,7 @@ NAMES = {
         "exit_code": "cli.pytest_process:exit_code",
         "quiet_pytest": "cli.pytest_process:quiet_pytest",
     },
-    "cli.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS"},
+    "cli.run_outcome": {"LOOKED_AT": "MAX_EARLIER_RECORDS", "Outcome": "RunOutcome"},
     "cli.verify": {"PROBLEMS": "MAX_PROBLEMS"},
     "disaster_recovery.multicluster.cluster_status": {
         "Object": "clusters.kube.resources:Object",

@@ -15,7 +15,9 @@ import click
 from pytest_k8sha.cli import check_selection, console, options, recorded_run, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
 from pytest_k8sha.cli.run_outcome import OTHER_ROWS
+from pytest_k8sha.core import clock, processes, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, UsageError, write_errors
+from pytest_k8sha.core.pytest_command import k8sha_options
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
@@ -150,7 +152,7 @@ def nightly(
     records, the reports, a notification or the metrics could not be delivered.
     """
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.core import clock, http_request, temporary
+    from pytest_k8sha.core import http_request
     from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.reports.model import Selection
     from pytest_k8sha.reports.nightly import history, metrics, team_receivers
@@ -174,11 +176,10 @@ def nightly(
         ):
             raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
 
-        plugin_options = [
-            *(f"--k8sha-team-label={key}" for key in team_label),
-            *(f"--k8sha-check-registry={host}" for host in check_registry),
-            *(["--k8sha-whatif", "--k8sha-rehearse-patches"] if whatif else []),
-        ]
+        plugin_options = k8sha_options(team_label=team_label, check_registry=check_registry)
+        if whatif:
+            plugin_options += ["--k8sha-whatif", "--k8sha-rehearse-patches"]
+
         checks = check_selection.select(selection, skip=options.split(skip))
         names, observer = _observer(cluster, fleet, checks, timeout, plugin_options)
         accepted = options.read_exceptions(exceptions)
@@ -275,7 +276,6 @@ def _observer(
 ) -> tuple[list[str], Observer]:
     """Returns the cluster names, and the function that runs pytest on one cluster."""
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core import processes, temporary
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:
@@ -292,41 +292,52 @@ def _observer(
     pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
 
     def observe(name: str, record: Path, earlier: Path | None) -> None:
-        target = [f"--k8sha-cluster={text}" for text in clusters if text.startswith(f"{name}=")]
         if fleet:
             order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
-            record.with_name("fleet.json").write_text(json.dumps({"clusters": {name: order}}))
-            target = [f"--k8sha-fleet={record.with_name('fleet.json')}"]
+            fleet_file = record.with_name("fleet.json")
+            fleet_file.write_text(json.dumps({"clusters": {name: order}}))
+            target = k8sha_options(fleet=fleet_file)
+        else:
+            own = [text for text in clusters if text.startswith(f"{name}=")]
+            target = k8sha_options(cluster=own)
 
-        argv, environment = quiet_pytest(record.parent, chosen)
-        argv += [*target, *pytest_args, "--k8sha-impact=observe", f"--k8sha-record={record}"]
-        argv += [f"--k8sha-compare={earlier}"] if earlier else []
-        try:
-            process = processes.run(
-                argv, env=environment, timeout=timeout, check=False, die_with_parent=True
-            )
-        except ProgramFailed as error:
-            raise ProgramFailed(
-                f"its checks did not end within {timeout:g} s", remedy="raise --timeout"
-            ) from error
-
-        if process.code < 0:
-            raise ProgramFailed(f"pytest was killed by signal {-process.code}")
-        if not _is_complete(record):
-            for folder, variable in (
-                (record.parent, "TMPDIR"),
-                (Settings.from_environment().state, "K8SHA_STATE"),
-            ):
-                if temporary.is_full(folder):
-                    remedy = f"free space there, or set {variable} to another folder"
-                    raise ProgramFailed(
-                        f"{folder} cannot be written (No space left on device)", remedy=remedy
-                    )
-
-            output = (process.stderr or process.stdout).strip()
-            raise ProgramFailed(f"pytest exited with code {process.code}: {output[-300:]}")
+        # These come last, so that the user's arguments cannot raise the impact.
+        fixed = k8sha_options(impact="observe", record=record, compare=earlier)
+        _run_pytest(chosen, [*target, *pytest_args, *fixed], record, timeout)
 
     return list(spec.clusters), observe
+
+
+def _run_pytest(
+    chosen: check_selection.Selection, arguments: list[str], record: Path, timeout: float
+) -> None:
+    """Runs the checks of one cluster. Raises `ProgramFailed` unless they leave a complete record."""
+    argv, environment = quiet_pytest(record.parent, chosen, arguments)
+    try:
+        process = processes.run(
+            argv, env=environment, timeout=timeout, check=False, die_with_parent=True
+        )
+    except ProgramFailed as error:
+        raise ProgramFailed(
+            f"its checks did not end within {timeout:g} s", remedy="raise --timeout"
+        ) from error
+
+    if process.code < 0:
+        raise ProgramFailed(f"pytest was killed by signal {-process.code}")
+    if _is_complete(record):
+        return
+
+    _check_space(record.parent, "TMPDIR")
+    _check_space(Settings.from_environment().state, "K8SHA_STATE")
+    output = (process.stderr or process.stdout).strip()
+    raise ProgramFailed(f"pytest exited with code {process.code}: {output[-300:]}")
+
+
+def _check_space(folder: Path, variable: str) -> None:
+    """Raises `ProgramFailed` if the disk of a folder is full. ``variable`` chooses that folder."""
+    if temporary.is_full(folder):
+        remedy = f"free space there, or set {variable} to another folder"
+        raise ProgramFailed(f"{folder} cannot be written (No space left on device)", remedy=remedy)
 
 
 def _is_complete(record: Path) -> bool:
@@ -422,10 +433,10 @@ def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
         return True
 
     deliveries = send(receivers, message.notification(outcome, link))
-    for line in [*map(str, deliveries)] or [
-        "no notification is sent: neither --notify nor K8SHA_NOTIFY is set"
-    ]:
-        console.note(line)
+    for delivery in deliveries:
+        console.note(str(delivery))
+    if not deliveries:
+        console.note("no notification is sent: neither --notify nor K8SHA_NOTIFY is set")
 
     return not any(delivery.error for delivery in deliveries)
 
@@ -439,5 +450,6 @@ def _notify_teams(outcome: Outcome, teams: Mapping[str, TeamReceivers], link: st
         deliveries = notify(outcome, team, entry, link)
         for delivery in deliveries:
             console.note(f"team {team}: {delivery}")
-        unnotified += [team] if any(delivery.error for delivery in deliveries) else []
+        if any(delivery.error for delivery in deliveries):
+            unnotified.append(team)
     return unnotified

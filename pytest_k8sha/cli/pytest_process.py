@@ -8,21 +8,31 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
-from pytest_k8sha.core import clock, registry
+from pytest_k8sha.core import clock, processes, registry, temporary
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.core.processes import usable_cores
-from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.core.pytest_command import (
+    PLUGIN,
+    UNUSED_BY_CHECKS,
+    disable_plugins,
+    inherited_environment,
+    pytest_command,
+)
+from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.check_selection import Selection
     from pytest_k8sha.reports.model import ReportModel
 
 RECORD = "record.jsonl"
+USAGE_ERROR = 4
+"""pytest's exit code for invalid options."""
+
 INI = """\
 # Written by `k8sha run`, so that the surrounding project's configuration does not apply.
 [pytest]
@@ -36,7 +46,7 @@ QUIET = (
 """Options for the bundled suites. The report and the summary replace pytest's failure output. The Hypothesis plugin is
 disabled: no suite needs it, and it spends a third of a second on imports at the end of each run."""
 
-UNUSED_PLUGINS = ("-p", "no:unittest", "-p", "no:xdist", "-p", "no:xdist.looponfail")
+UNUSED_PLUGINS = tuple(disable_plugins(*UNUSED_BY_CHECKS))
 """Saves their imports in a run of the built-in checks without workers."""
 
 
@@ -48,28 +58,28 @@ def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool 
     record.
     """
     if pytest_code < 0:
-        return 128 - pytest_code
+        return 128 - pytest_code  # as a shell reports a signal
+
     if pytest_code == 2:
-        # Without Ctrl-C or any result, this was a collection error.
         if interrupted or (model and model.interrupted and model.results):
             return INTERRUPTED
+        return 2  # without Ctrl-C or any result, this was a collection error
+
+    if model:
+        totals = model.totals
+        if pytest_code == 0 and (totals.failed or totals.inconclusive or model.crashed):
+            return 1
+        if pytest_code in {0, 5} and totals.not_evaluated == totals.total > 0:
+            return NOTHING_EVALUATED
+
+    if pytest_code in {USAGE_ERROR, 5}:
         return 2
-
-    if (
-        pytest_code == 0
-        and model
-        and (model.totals.failed or model.totals.inconclusive or model.crashed)
-    ):
-        return 1
-    if pytest_code in {0, 5} and model and model.totals.not_evaluated == model.totals.total > 0:
-        return NOTHING_EVALUATED
-
-    return {0: 0, 1: 1, 3: 3, 4: 2, 5: 2}.get(pytest_code, pytest_code if pytest_code > 5 else 3)
+    return pytest_code
 
 
 def default_workers(clusters: int) -> str | None:
     """Returns the number of workers: one per cluster, limited by the cores. None if one process is enough."""
-    workers = min(clusters, usable_cores())
+    workers = min(clusters, processes.usable_cores())
     if workers > 1 and find_spec("xdist"):
         return str(workers)
     return None
@@ -85,15 +95,19 @@ def check_state() -> None:
 
 
 def check_workers(workers: str) -> None:
+    """Raises `UsageError` if the value of ``-n`` is invalid, or pytest-xdist is not installed."""
     if workers != "auto" and not workers.isdigit():
         raise UsageError("-n takes a number or auto", value=workers)
     if find_spec("xdist") is None:
         raise UsageError("-n needs pytest-xdist", remedy="pip install pytest-xdist")
 
 
-def quiet_pytest(folder: Path, chosen: Selection) -> tuple[list[str], dict[str, str]]:
+def quiet_pytest(
+    folder: Path, chosen: Selection, arguments: Sequence[str] = ()
+) -> tuple[list[str], dict[str, str]]:
     """Writes a pytest configuration into ``folder``, and returns the command line and environment that use it."""
-    return command_line(prepare_output(folder, quiet=True)[0], chosen), environment()
+    folder, _ = prepare_output(folder, quiet=True)
+    return command_line(folder, chosen, arguments), environment()
 
 
 def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
@@ -105,53 +119,56 @@ def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
     refuse_busy(folder / RECORD)
     with write_errors(folder, remedy="name another folder with --out"):
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "pytest.ini").write_text(
-            INI.format(cache=folder / ".cache", quiet=QUIET if quiet else "")
-        )
+        ini = INI.format(cache=folder / ".cache", quiet=QUIET if quiet else "")
+        (folder / "pytest.ini").write_text(ini)
         archived = _archive(folder / RECORD)
     return folder, archived
 
 
 def _archive(record: Path) -> Path | None:
     """Archives an earlier record under its date, because it is evidence. Deletes the earlier report."""
-    moved = None
+    archived = None
     if record.exists():
-        earlier = record.parent / "earlier"
-        earlier.mkdir(exist_ok=True)
-        moved = record.rename(
-            earlier / f"{record.stem}-{clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}"
-        )
+        folder = record.parent / "earlier"
+        folder.mkdir(exist_ok=True)
+        name = f"{record.stem}-{clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}"
+        archived = record.rename(folder / name)
 
     (record.parent / "index.html").unlink(missing_ok=True)
-    return moved
+    return archived
 
 
-def command_line(folder: Path, chosen: Selection) -> list[str]:
+def command_line(folder: Path, chosen: Selection, arguments: Sequence[str] = ()) -> list[str]:
+    """Returns the command that runs a selection, with further ``arguments``. See `prepare_output` for ``folder``."""
+    # pytest compares prefixes, so without the bracket it would also deselect tests with longer names.
+    deselected = [f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped]
+    return pytest_command(
+        [*deselected, *chosen.paths, *arguments],
+        plugins=[] if _is_plugin_installed() else [PLUGIN],
+        # The user's own tests use the configuration that pytest finds for them.
+        suites_ini=folder / "pytest.ini" if chosen.bundled else None,
+        # The built-in checks report findings, and rewriting slows every import.
+        rewrite_assertions=not chosen.built_in,
+        rootdir=chosen.root if chosen.bundled or chosen.skipped else None,
+    )
+
+
+def _is_plugin_installed() -> bool:
+    """Returns whether pytest loads the plugin by itself, through its entry point."""
     from importlib.metadata import entry_points
 
-    installed = any(
-        point.value == "pytest_k8sha.plugin" for point in entry_points(group="pytest11")
-    )
-    # The user's own tests use the configuration that pytest finds for them.
-    config_args = (
-        ["-c", str(folder / "pytest.ini"), f"--confcutdir={bundled('suites')}"]
-        if chosen.bundled
-        else []
-    )
-    root = [f"--rootdir={chosen.root}"] if chosen.bundled or chosen.skipped else []
-    return [
-        sys.executable,
-        "-m",
-        "pytest",
-        *([] if installed else ["-p", "pytest_k8sha.plugin"]),
-        *config_args,
-        # They report findings, and rewriting slows every import.
-        *(["--assert=plain"] if chosen.built_in else []),
-        *root,
-        # pytest compares prefixes.
-        *[f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped],
-        *chosen.paths,
-    ]
+    return any(point.value == PLUGIN for point in entry_points(group="pytest11"))
+
+
+def run(argv: list[str], chosen: Selection, *, stdout_to_stderr: bool) -> tuple[int, bool]:
+    """Runs a `command_line` in this terminal. Returns pytest's exit code, and whether the user interrupted it."""
+    with temporary.folder() as scratch:
+        env = environment()
+        if chosen.bundled:  # the tmp_path of a user's tests stays where the user expects it
+            env["PYTEST_DEBUG_TEMPROOT"] = str(scratch)
+
+        main = prepare_fork(argv, env) if can_fork(chosen) else None
+        return processes.interactive(argv, env=env, stdout_to_stderr=stdout_to_stderr, main=main)
 
 
 def can_fork(chosen: Selection) -> bool:
@@ -172,20 +189,26 @@ def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], No
 
     registry.systems()
     bundled_checks()
+    return partial(_run_in_fork, argv, env)
 
-    def main() -> None:
-        os.environ.clear()
-        os.environ.update(env)
-        sys.argv[1:] = argv[3:]
-        sys.path[:1] = sys.path[:1] if sys.flags.safe_path else [str(Path.cwd())]
-        runpy.run_module("pytest", run_name="__main__", alter_sys=True)
 
-    return main
+def _run_in_fork(argv: Sequence[str], env: Mapping[str, str]) -> None:
+    """Does what ``python -m pytest`` would do in a new process."""
+    os.environ.clear()
+    os.environ.update(env)
+    sys.argv[1:] = argv[3:]  # the arguments after "python -m pytest"
+    if not sys.flags.safe_path:
+        sys.path[:1] = [str(Path.cwd())]
+
+    runpy.run_module("pytest", run_name="__main__", alter_sys=True)
 
 
 def environment() -> dict[str, str]:
-    """Returns the environment without variables that would silently change how the child pytest runs."""
-    package = Path(__file__).resolve().parents[2]
-    path = os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(package)]))
-    hidden = {"PYTEST_ADDOPTS", "PYTEST_CURRENT_TEST"}
-    return {**{k: v for k, v in os.environ.items() if k not in hidden}, "PYTHONPATH": path}
+    """Returns the environment of the child, which can import this package even if it is not installed."""
+    env = inherited_environment()
+    package_parent = str(Path(__file__).resolve().parents[2])
+    if env.get("PYTHONPATH"):
+        env["PYTHONPATH"] = env["PYTHONPATH"] + os.pathsep + package_parent
+    else:
+        env["PYTHONPATH"] = package_parent
+    return env

@@ -25,7 +25,7 @@ MAX_EARLIER_RECORDS = 10
 
 
 @dataclass
-class Outcome:
+class RunOutcome:
     """The record of a finished run. Exceptions are applied before anything is counted. ``level`` is the value of
     `--fail-on`."""
 
@@ -64,8 +64,11 @@ class Outcome:
 
         if code == 0 and self.level == "new" and any(map(is_open, self.model.results)):
             code = 1  # pytest only skips a check that has lost a permission
-        if code != 1 or (self.level == "any" and not self.exceptions):
+
+        if code != 1:
             return code
+        if self.level == "any" and not self.exceptions:  # nothing can excuse a failure
+            return 1
         return 1 if self.reasons else 0
 
     @cached_property
@@ -133,20 +136,17 @@ def last_whole(aside: Path | None) -> list[Path]:
     new. ``aside`` is the newest record of all."""
     from pytest_k8sha.reports import load
 
-    for path in (
-        sorted(aside.parent.glob("record*.jsonl"), reverse=True)[:MAX_EARLIER_RECORDS]
-        if aside
-        else []
-    ):
+    if not aside:
+        return []
+
+    newest_first = sorted(aside.parent.glob("record*.jsonl"), reverse=True)
+    for path in newest_first[:MAX_EARLIER_RECORDS]:
         try:
             model = load([path])
         except UsageError:
             continue
 
-        if (
-            model.verified
-            and model.totals.judged
-            and not (model.crashed or model.interrupted or model.missing)
-        ):
+        is_partial = model.crashed or model.interrupted or model.missing
+        if model.verified and model.totals.judged and not is_partial:
             return [path]
     return []

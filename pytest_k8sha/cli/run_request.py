@@ -1,4 +1,8 @@
-"""What ``k8sha run`` and ``k8sha whatif`` share: run pytest, write the exports, and print the result."""
+"""The steps that ``k8sha run``, ``k8sha check`` and ``k8sha whatif`` share.
+
+`RunRequest.execute` validates the options, runs pytest, writes the reports from its record, and prints the result.
+`pytest_process` starts pytest, and `run_outcome` evaluates the record.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +13,47 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.cli import console, options, pytest_process, recorded_run
 from pytest_k8sha.cli.app import INTERRUPTED, NOTHING_EVALUATED
-from pytest_k8sha.cli.run_outcome import Outcome, last_whole
+from pytest_k8sha.cli.run_outcome import RunOutcome, last_whole
+from pytest_k8sha.core.pytest_command import (
+    REPORT_PLUGIN,
+    TODO_LIST_PLUGIN,
+    disable_plugins,
+    k8sha_options,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.check_selection import Selection
+    from pytest_k8sha.reports.exceptions import Rule
+    from pytest_k8sha.reports.model import ReportModel
+
+_KEPT_NOTE = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
+
+
+@dataclass(frozen=True, kw_only=True)
+class _PreparedRun:
+    """A run whose options are valid, and whose output folder is ready."""
+
+    selection: Selection
+    pytest_args: Sequence[str]
+    """The user's arguments after ``--``."""
+    workers: str | None
+    quiet: bool
+    """Whether our progress lines and summary replace pytest's output."""
+    folder: Path
+    earlier: list[Path]
+    """The records that the run is compared with."""
+    accepted: tuple[Path, list[Rule]] | None
+    """The exceptions file and its rules."""
+
+    @property
+    def record(self) -> Path:
+        return self.folder / pytest_process.RECORD
 
 
 @dataclass(frozen=True, kw_only=True)
 class RunRequest:
-    """The values of the command's options, by their names. ``plugin_options`` are further options for pytest."""
+    """A run as the user asked for it. The fields are the command's options; ``plugin_options`` are further options for
+    pytest."""
 
     cluster: tuple[str, ...]
     fleet: Path | None
@@ -43,122 +79,157 @@ class RunRequest:
 
     def execute(
         self, selection: Selection, pytest_args: Sequence[str] = ()
-    ) -> tuple[int, Outcome | None]:
-        """Returns the exit code, and the outcome if the run wrote a record."""
+    ) -> tuple[int, RunOutcome | None]:
+        """Runs the selected checks. Returns the exit code, and the outcome if the run wrote a record."""
+        run = self._prepare(selection, pytest_args)
+        argv = pytest_process.command_line(run.folder, selection, self._pytest_options(run))
+        pytest_code, interrupted = pytest_process.run(
+            argv, selection, stdout_to_stderr=self.as_json
+        )
+        outcome = self._write_reports(run, pytest_code)
+
+        model = outcome.model if outcome else None
+        code = pytest_process.exit_code(pytest_code, model, interrupted=interrupted)
+        if run.quiet and _ended_unexplained(pytest_code, code, model):
+            console.note("pytest did not finish; --verbose shows its output")
+
+        if outcome is None:
+            if self.as_json:
+                console.dump({"exit_code": code, "record": None, "page": None})
+            return code, None
+
+        if pytest_code < 0:
+            console.note(
+                f"pytest was killed by signal {-pytest_code}; `k8sha recover` removes what it left behind"
+            )
+
+        code = outcome.exit_code(code)
+        self._print(outcome, code)
+        return code, outcome
+
+    def _prepare(self, selection: Selection, pytest_args: Sequence[str]) -> _PreparedRun:
+        """Validates the options, and only then changes the output folder."""
         from pytest_k8sha.clusters.providers.registry import Registry
-        from pytest_k8sha.core import processes, signals, temporary
-        from pytest_k8sha.core.safety.hash_chain import files
-        from pytest_k8sha.reports import load
+        from pytest_k8sha.core.safety import hash_chain
 
         workers = self.workers
         if workers is not None:
             pytest_process.check_workers(workers)
 
-        # validate before anything starts.
-        spec = options.read_fleet(self.cluster, self.fleet, Registry())
+        fleet = options.read_fleet(self.cluster, self.fleet, Registry())
         if workers is None and selection.bundled and not pytest_args:
-            workers = pytest_process.default_workers(len(spec.clusters))
+            workers = pytest_process.default_workers(len(fleet.clusters))
 
-        earlier = files(self.compare) if self.compare else []
+        compared = hash_chain.files(self.compare) if self.compare else []
         accepted = options.read_exceptions(self.exceptions)
-        quiet = selection.bundled and not self.verbose
         pytest_process.check_state()
-        folder, archived = pytest_process.prepare_output(self.out, quiet=quiet)
-        record = folder / pytest_process.RECORD
-        # An earlier record in the same folder has just been archived.
-        earlier = [
-            archived if archived and file.absolute() == record else file.absolute()
-            for file in earlier
-        ]
-        if self.fail_on == "new" and not self.compare:
-            earlier = last_whole(archived)
 
-        unused = (
-            pytest_process.UNUSED_PLUGINS
-            if quiet and selection.built_in and not pytest_args
-            else ()
+        quiet = selection.bundled and not self.verbose
+        folder, archived = pytest_process.prepare_output(self.out, quiet=quiet)
+        return _PreparedRun(
+            selection=selection,
+            pytest_args=pytest_args,
+            workers=workers,
+            quiet=quiet,
+            folder=folder,
+            earlier=self._earlier_records(compared, folder / pytest_process.RECORD, archived),
+            accepted=accepted,
         )
-        argv = [
-            *pytest_process.command_line(folder, selection),
-            *[f"--k8sha-cluster={text}" for text in self.cluster],
-            *([] if self.cluster else [f"--k8sha-fleet={self.fleet or options.demo_fleet()}"]),
-            *[f"--k8sha-namespace={name}" for name in self.namespace],
-            *[f"--k8sha-team={name}" for name in self.team],
-            *[f"--k8sha-team-label={key}" for key in self.team_label],
-            *([f"--k8sha-impact={self.impact}"] if self.impact else []),
-            f"--k8sha-out={folder}",
-            *["-p", "no:k8sha-todo-list"],
-            # The arguments may include --k8sha-compare.
-            *([] if pytest_args else ["-p", "no:k8sha-report"]),
-            *[f"--k8sha-compare={file}" for file in earlier],
-            *(["--k8sha-keep=always"] if self.keep else []),
-            *(["-n", workers] if workers is not None else unused),
-            *[f"--k8sha-check-registry={host}" for host in self.check_registry],
-            *self.plugin_options,
-            *pytest_args,
-        ]
-        # pytest keeps the tmp_path of a user's tests where the user expects it.
-        with temporary.folder() as scratch:
-            env = pytest_process.environment() | (
-                {"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {}
-            )
-            main = (
-                pytest_process.prepare_fork(argv, env)
-                if pytest_process.can_fork(selection)
-                else None
-            )
-            code, interrupted = processes.interactive(
-                argv, env=env, stdout_to_stderr=self.as_json, main=main
-            )
+
+    def _earlier_records(
+        self, compared: list[Path], record: Path, archived: Path | None
+    ) -> list[Path]:
+        """Returns the records to compare with. The file that was at ``record`` has just moved to ``archived``."""
+        if self.fail_on == "new" and not self.compare:
+            return last_whole(archived)
+
+        earlier = [path.absolute() for path in compared]
+        if archived:
+            return [archived if path == record else path for path in earlier]
+        return earlier
+
+    def _pytest_options(self, run: _PreparedRun) -> list[str]:
+        """Translates the command's options into those of pytest and the plugin."""
+        fleet = None
+        if not self.cluster:
+            fleet = self.fleet or options.demo_fleet()
+
+        arguments = k8sha_options(
+            cluster=self.cluster,
+            fleet=fleet,
+            namespace=self.namespace,
+            team=self.team,
+            team_label=self.team_label,
+            impact=self.impact or None,
+            out=run.folder,
+        )
+
+        # The command prints the problems and writes the report itself. With the user's own arguments, which may
+        # include --k8sha-compare, only pytest knows what the report must show.
+        arguments += disable_plugins(TODO_LIST_PLUGIN)
+        if not run.pytest_args:
+            arguments += disable_plugins(REPORT_PLUGIN)
+
+        arguments += k8sha_options(compare=run.earlier)
+        if self.keep:
+            arguments += k8sha_options(keep="always")
+
+        if run.workers is not None:
+            arguments += ["-n", run.workers]
+        elif run.quiet and run.selection.built_in and not run.pytest_args:
+            arguments += pytest_process.UNUSED_PLUGINS
+
+        arguments += k8sha_options(check_registry=self.check_registry)
+        return [*arguments, *self.plugin_options, *run.pytest_args]
+
+    def _write_reports(self, run: _PreparedRun, pytest_code: int) -> RunOutcome | None:
+        """Reads the record, and writes the HTML report and the exports. Returns None if the run has no record."""
+        from pytest_k8sha import reports
+        from pytest_k8sha.core import signals
 
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
+        if pytest_code == pytest_process.USAGE_ERROR or not run.record.exists():
+            return None
+
         with signals.Interruption(quiet=True) as interruption:
             interruption.hold()  # an interrupted run gets its report too
-            model = load([record]) if record.exists() and code != 4 else None
-            outcome = Outcome(record, model, self.fail_on, earlier, accepted) if model else None
+            model = reports.load([run.record])
+            outcome = RunOutcome(run.record, model, self.fail_on, run.earlier, run.accepted)
             try:
-                page = outcome and outcome.page
+                outcome.page  # noqa: B018 - writes the report
             finally:
-                if model and (self.sarif or self.junit or self.openreports or self.dot):
-                    from pytest_k8sha.reports import exports
+                self._write_exports(model)
+        return outcome
 
-                    exports.write(
-                        model,
-                        sarif=self.sarif,
-                        junit=self.junit,
-                        openreports=self.openreports,
-                        dot=self.dot,
-                    )
+    def _write_exports(self, model: ReportModel) -> None:
+        if not (self.sarif or self.junit or self.openreports or self.dot):
+            return
 
-        status = pytest_process.exit_code(code, model, interrupted=interrupted)
-        finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
-        if quiet and not finished and code != 4 and not (model and model.missing):
-            console.note("pytest did not finish; --verbose shows its output")
-        if outcome is None:
-            if self.as_json:
-                console.dump({"exit_code": status, "record": None, "page": None})
-            return status, None
+        from pytest_k8sha.reports import exports
 
-        if code < 0:
-            console.note(
-                f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind"
-            )
+        exports.write(
+            model, sarif=self.sarif, junit=self.junit, openreports=self.openreports, dot=self.dot
+        )
 
-        final_code = outcome.exit_code(status)
+    def _print(self, outcome: RunOutcome, code: int) -> None:
+        """Prints the result as JSON or as a summary."""
         if self.as_json:
-            from pytest_k8sha.reports import as_json as data
+            from pytest_k8sha.reports import as_json
 
-            report = data(outcome.model, outcome.before, outcome.exceptions)
-            console.dump(
-                {"exit_code": final_code, "record": str(record), "page": str(page), **report}
-            )
-        else:
-            kept = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
-            arguments = recorded_run.arguments([record], self.exceptions)
-            outcome.show(
-                code=final_code,
-                details=self.details,
-                arguments=arguments,
-                notes=[kept] if self.keep else [],
-            )
-        return final_code, outcome
+            report = as_json(outcome.model, outcome.before, outcome.exceptions)
+            paths = {"record": str(outcome.record), "page": str(outcome.page)}
+            console.dump({"exit_code": code, **paths, **report})
+            return
+
+        arguments = recorded_run.arguments([outcome.record], self.exceptions)
+        notes = [_KEPT_NOTE] if self.keep else []
+        outcome.show(code=code, details=self.details, arguments=arguments, notes=notes)
+
+
+def _ended_unexplained(pytest_code: int, code: int, model: ReportModel | None) -> bool:
+    """Returns whether pytest ended early, for a reason that only its own output shows."""
+    if code in {0, 1, NOTHING_EVALUATED, INTERRUPTED}:
+        return False
+    if pytest_code == pytest_process.USAGE_ERROR:  # pytest prints that even when it is quiet
+        return False
+    return not (model and model.missing)

@@ -17,7 +17,7 @@ from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.whatif.selection import WhatIf
 
 if TYPE_CHECKING:
-    from pytest_k8sha.cli.run_outcome import Outcome
+    from pytest_k8sha.cli.run_outcome import RunOutcome
 
 MARKDOWN = "whatif.md"
 _MARKDOWN_ROWS = 400
@@ -139,7 +139,7 @@ def _twin_of(path: Path, question: WhatIf) -> str:
     return f"{source if NAME.fullmatch(source) else 'snapshot'}={twin}"
 
 
-def _write_markdown(outcome: Outcome, path: Path) -> None:
+def _write_markdown(outcome: RunOutcome, path: Path) -> None:
     from pytest_k8sha.core import files
     from pytest_k8sha.reports.junit import code_block
     from pytest_k8sha.reports.terminal import Overview, arguments_for

@@ -4,13 +4,18 @@
 from __future__ import annotations
 
 import json
-import os
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands, processes
 from pytest_k8sha.core.model import Verdict, nonce
+from pytest_k8sha.core.pytest_command import (
+    HYPOTHESIS_PLUGIN,
+    disable_plugins,
+    inherited_environment,
+    k8sha_options,
+    pytest_command,
+)
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.context import Context, Outcome
@@ -23,46 +28,36 @@ if TYPE_CHECKING:
 GRACE = 120.0
 """The grace period in seconds for an interrupted pytest to undo the faults of its checks."""
 
+_RECORD = "record.jsonl"
+_OUTCOMES = "outcomes.jsonl"
+
 
 def verify(context: Context, step: Step, references: list[str]) -> Outcome:
     """Runs the tests. The step passes only if all of them ran and passed, since a skipped test verifies nothing."""
     folder = context.environment.folder.private / nonce("verify")
     folder.mkdir(mode=0o700)
-    env = {
-        name: value
-        for name, value in os.environ.items()
-        if name not in {"PYTEST_ADDOPTS", "PYTEST_CURRENT_TEST"}
-    }
-    argv = _command(context, step, references, folder)
     log = folder / "log"
+
     child = processes.start(
-        argv, log=log, env=env, cwd=context.drill.path.parent, die_with_parent=True, detached=True
+        _command(context, step, references, folder),
+        log=log,
+        env=inherited_environment(),
+        cwd=context.drill.path.parent,
+        die_with_parent=True,
+        detached=True,
     )
     try:
         finished = context.wait(lambda: child.code is not None, step.timeout)
     finally:
         child.end(GRACE)
 
-    if (folder / "record.jsonl").exists():
-        for line in hash_chain.read(folder / "record.jsonl").lines:
-            if line["kind"] == "result":
-                context.recorder.append("result", line["data"])
-
-    judge = Judge()
-    outcomes = folder / "outcomes.jsonl"
-    for name, verdict, reason in map(
-        json.loads, outcomes.read_text().splitlines() if outcomes.exists() else ()
-    ):
-        if verdict in {Verdict.PASSED, Verdict.FAILED}:
-            judge.that(verdict == Verdict.PASSED, name, seen=reason, code="test-failed")
-        else:
-            judge.inconclusive(name, f"{verdict}: {reason}")
-
+    _copy_results(folder / _RECORD, context)
+    judge = _judge_tests(folder / _OUTCOMES)
     if not finished:
         judge.inconclusive("pytest", f"it did not end within {text_of(step.timeout)}")
     elif child.code:
-        output = context.recorder.redactor.text(log.read_text(errors="replace")).strip()[-400:]
-        judge.inconclusive("pytest", f"it ended with exit code {child.code}: {output}")
+        output = context.recorder.redactor.text(log.read_text(errors="replace")).strip()
+        judge.inconclusive("pytest", f"it ended with exit code {child.code}: {output[-400:]}")
 
     verdict, reason = judge.conclude()
     count = len(judge.findings)
@@ -70,40 +65,64 @@ def verify(context: Context, step: Step, references: list[str]) -> Outcome:
     return Outcome(summary, verdict, {"tests": references})
 
 
+def _copy_results(record: Path, context: Context) -> None:
+    """Appends the results in pytest's record to that of the drill."""
+    if not record.exists():
+        return
+
+    for line in hash_chain.read(record).lines:
+        if line["kind"] == "result":
+            context.recorder.append("result", line["data"])
+
+
+def _judge_tests(outcomes: Path) -> Judge:
+    """Returns a judge with a finding for each line that `plugin.drill_step` wrote."""
+    judge = Judge()
+    if not outcomes.exists():
+        return judge
+
+    for line in outcomes.read_text().splitlines():
+        name, verdict, reason = json.loads(line)
+        if verdict in {Verdict.PASSED, Verdict.FAILED}:
+            judge.that(verdict == Verdict.PASSED, name, seen=reason, code="test-failed")
+        else:
+            judge.inconclusive(name, f"{verdict}: {reason}")
+    return judge
+
+
 def _command(context: Context, step: Step, references: list[str], folder: Path) -> list[str]:
+    """Returns pytest's command line, and writes the files that it names into ``folder``."""
     drill = context.drill
-    environment = context.environment
-    argv = [
-        sys.executable,
-        "-m",
-        "pytest",
-        "-q",
-        "--tb=line",
-        "-p",
-        "pytest_k8sha.plugin.drill_step",
-    ]
-    argv += [f"--k8sha-outcomes={folder / 'outcomes.jsonl'}", f"--k8sha-impact={drill.impact}"]
+    arguments = ["-q", "--tb=line"]
+    arguments += k8sha_options(outcomes=folder / _OUTCOMES, impact=drill.impact)
     # The project's addopts could deselect tests, start workers or name other clusters.
-    argv += ["-o", "addopts=", "-o", f"cache_dir={folder / 'cache'}"]
-    if any(reference in drill.check_nodes for reference in references):
-        argv.append("--import-mode=importlib")
-    if all(reference in drill.check_nodes for reference in references):
-        (folder / "pytest.ini").write_text("[pytest]\n")
-        argv += ["-c", str(folder / "pytest.ini"), "-p", "no:hypothesispytest"]
-        argv += [f"--confcutdir={bundled('suites')}", f"--rootdir={bundled('suites').parent}"]
+    arguments += ["-o", "addopts=", "-o", f"cache_dir={folder / 'cache'}"]
+
+    are_checks = [reference in drill.check_nodes for reference in references]
+    if any(are_checks):
+        arguments.append("--import-mode=importlib")
+
+    # The user's own tests need the configuration of their project.
+    ini = None
+    rootdir = None
+    if all(are_checks):
+        ini = folder / "pytest.ini"
+        ini.write_text("[pytest]\n")
+        rootdir = bundled("suites").parent
+        arguments += disable_plugins(HYPOTHESIS_PLUGIN)
 
     if drill.clusters:
-        (folder / "fleet.json").write_text(
-            environment.fleet_spec(step.cluster).model_dump_json(exclude_unset=True)
+        fleet_file = folder / "fleet.json"
+        fleet = context.environment.fleet_spec(step.cluster)
+        fleet_file.write_text(fleet.model_dump_json(exclude_unset=True))
+        arguments += k8sha_options(
+            fleet=fleet_file, join=context.environment.folder.path, record=folder / _RECORD
         )
-        argv += [
-            f"--k8sha-fleet={folder / 'fleet.json'}",
-            f"--k8sha-join={environment.folder.path}",
-        ]
-        argv.append(f"--k8sha-record={folder / 'record.jsonl'}")
     if step.namespace:
-        argv.append(f"--k8sha-namespace={step.namespace}")
+        arguments += k8sha_options(namespace=step.namespace)
 
-    return argv + commands.argv(
-        "{}", [drill.check_nodes.get(reference, reference) for reference in references]
+    tests = [drill.check_nodes.get(reference, reference) for reference in references]
+    arguments += commands.argv("{}", tests)
+    return pytest_command(
+        arguments, plugins=["pytest_k8sha.plugin.drill_step"], suites_ini=ini, rootdir=rootdir
     )

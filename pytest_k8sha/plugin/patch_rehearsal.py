@@ -1,10 +1,14 @@
-"""After the checks, rehearses the patches of each cluster on a copy, and records which of them may be shown."""
+"""After the checks, rehearses the patches of each cluster on a copy, and records which of them may be shown.
+
+Each workload has a queue of candidates, which starts with all of its fixes as one patch. A round applies the first
+candidate of every queue to a new copy, and repeats the checks there. A candidate that does harm leaves its queue, and
+the next round tries the one behind it.
+"""
 
 from __future__ import annotations
 
 import json
 import os
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -14,7 +18,16 @@ from pytest_k8sha.core import processes, temporary
 from pytest_k8sha.core.combined_fix import by_workload, combine
 from pytest_k8sha.core.errors import LOG, K8shaError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.core.pytest_command import (
+    HYPOTHESIS_PLUGIN,
+    PLUGIN,
+    REPORT_PLUGIN,
+    TERMINAL_PLUGIN,
+    UNUSED_BY_CHECKS,
+    disable_plugins,
+    k8sha_options,
+    pytest_command,
+)
 from pytest_k8sha.reports import findings, fix_text
 from pytest_k8sha.reports.model import RehearsedPatch
 from pytest_k8sha.reports.problems import Problem, problems
@@ -48,6 +61,10 @@ class Recheck:
     inconclusive: set[tuple[str, str]] = field(default_factory=set)
     """Each is a check and a subject."""
 
+    def has_judged(self, check: str, subject: str) -> bool:
+        """Returns whether the check ran again, and was not inconclusive for the subject."""
+        return check in self.checks and (check, subject) not in self.inconclusive
+
 
 Runner = Callable[[Sequence[Trial], set[str]], Recheck]
 """Completes the trials on a new copy, and runs the checks there."""
@@ -56,241 +73,283 @@ Runner = Callable[[Sequence[Trial], set[str]], Recheck]
 def lines(session: Session, record: Path) -> Iterator[dict[str, Any]]:
     """Yields the line of the record for each cluster that has patches, and whose losses were rehearsed."""
     model = reports.load([record])
-    every = problems(model)
-    for name in dict.fromkeys(
-        r.cluster for r in model.results if r.check.startswith("AVL-WIF-") and r.tables
-    ):
-        patched = [problem for problem in every if problem.fix and problem.cluster == name]
-        if patched:
-            try:
-                session.progress.warn(f"{name}: rehearsing the patches on a copy")
-                results = select(patched, _runner(session, model, name))
-            except Exception as error:  # noqa: BLE001 - no error here may change a verdict
-                reason = (
-                    str(error).partition(LOG)[0] if isinstance(error, K8shaError) else repr(error)
-                )
-                session.progress.warn(
-                    session.redact(f"{name}: the patches were not rehearsed: {reason}")
-                )
-                results = {
-                    problem.id: RehearsedPatch(Verdict.NOT_EVALUATED, reason) for problem in patched
-                }
+    all_problems = problems(model)
+    rehearsed_clusters = dict.fromkeys(
+        result.cluster
+        for result in model.results
+        if result.check.startswith("AVL-WIF-") and result.tables
+    )
+    for name in rehearsed_clusters:
+        patched = [problem for problem in all_problems if problem.fix and problem.cluster == name]
+        if not patched:
+            continue
 
-            yield session.redact(
-                {
-                    "cluster": name,
-                    "patches": {key: patch.as_dict() for key, patch in results.items()},
-                }
-            )
+        results = _rehearse(session, model, name, patched)
+        patches = {problem_id: patch.as_dict() for problem_id, patch in results.items()}
+        yield session.redact({"cluster": name, "patches": patches})
+
+
+def _rehearse(
+    session: Session, model: ReportModel, name: str, patched: list[Problem]
+) -> dict[str, RehearsedPatch]:
+    """Rehearses the patches of one cluster. After an error, none of them is evaluated."""
+    try:
+        session.progress.warn(f"{name}: rehearsing the patches on a copy")
+        return select(patched, _runner(session, model, name))
+    except K8shaError as error:
+        reason = str(error).partition(LOG)[0]
+    except Exception as error:  # noqa: BLE001 - no error here may change a verdict
+        reason = repr(error)
+
+    session.progress.warn(session.redact(f"{name}: the patches were not rehearsed: {reason}"))
+    return {problem.id: RehearsedPatch(Verdict.NOT_EVALUATED, reason) for problem in patched}
 
 
 def _runner(session: Session, model: ReportModel, name: str) -> Runner:
     cluster = session.cluster(name)
     rehearsal = PatchRehearsal(cluster, session.folder.journal, LAST_SWEEP.get(cluster))
-    return lambda trials, checks: rehearsal.run(
-        trials, lambda twin: _recheck(session, model, name, twin, checks)
-    )
+
+    def run(trials: Sequence[Trial], checks: set[str]) -> Recheck:
+        return rehearsal.run(trials, lambda copy: _recheck(session, model, name, copy, checks))
+
+    return run
 
 
 def select(patched: Sequence[Problem], run: Runner) -> dict[str, RehearsedPatch]:
-    """Returns the result of each problem by its id. The problems come most urgent first, and so get the room first."""
-    pairs = [(problem, problem.fix) for problem in patched if problem.fix]
-    queues = [
-        _candidates([pairs[i] for i in group])
-        for _, group in by_workload([fix for _, fix in pairs])
-    ]
+    """Rehearses the patches in rounds, and returns the result of each problem by its id.
+
+    The problems come most urgent first, so those are the first to get the free room on the nodes.
+    """
+    queues = _candidate_queues(patched)
     results: dict[str, RehearsedPatch] = {}
     rejections: dict[str, str] = {}
-    for remaining in reversed(range(ROUNDS)):
-        trials = [_trial(queue[0]) for queue in queues]
-        recheck = run(
-            trials,
-            {check for queue in queues for problem, _ in queue[0] for check in _checks(problem)},
-        )
+    for number in range(1, ROUNDS + 1):
+        candidates = [queue[0] for queue in queues]
+        trials = [_trial(candidate) for candidate in candidates]
+        recheck = run(trials, _checks_to_repeat(candidates))
+
         suspects = [trial for trial in trials if trial.shared_effects]
-        if not (remaining and any(trial.failure for trial in suspects)):
-            # The next round shows if that is enough.
-            for trial in suspects[len(suspects) // 2 if remaining else 0 :]:
-                trial.effects += trial.shared_effects
+        _blame(suspects, is_last_round=number == ROUNDS)
 
-        is_settled = not suspects
+        has_next_candidate = False
         for queue, trial in zip(queues, trials, strict=True):
-            for problem, fix in queue[0]:
-                if trial.failure:
-                    rejections[problem.id] = _text(trial.failure, problem)
-                    results[problem.id] = RehearsedPatch(Verdict.FAILED, rejections[problem.id])
-                else:
-                    results[problem.id] = _result(
-                        problem, fix, trial, recheck, rejections.get(problem.id, "")
-                    )
+            if not trial.failure:
+                for problem, fix in queue[0]:
+                    rejection = rejections.get(problem.id, "")
+                    results[problem.id] = _result(problem, fix, trial, recheck, rejection)
+                continue
 
-            if trial.failure:
-                del queue[0]
-                is_settled &= not queue
+            for problem, _ in queue.pop(0):
+                rejections[problem.id] = _describe_effect(trial.failure, problem)
+                results[problem.id] = RehearsedPatch(Verdict.FAILED, rejections[problem.id])
+            if queue:
+                has_next_candidate = True
 
-        if is_settled or not (queues := list(filter(None, queues))):
+        queues = [queue for queue in queues if queue]
+        if not queues or not (suspects or has_next_candidate):
             break
     return results
 
 
-def _checks(problem: Problem) -> set[str]:
-    return {finding.check for finding in problem.findings if finding.fix}
+def _candidate_queues(patched: Sequence[Problem]) -> list[list[Candidate]]:
+    """Returns the candidates of each workload, in the order in which they are tried."""
+    pairs = [(problem, problem.fix) for problem in patched if problem.fix]
+    fixes = [fix for _, fix in pairs]
+
+    queues = []
+    for _, indexes in by_workload(fixes):
+        queues.append(_candidates([pairs[index] for index in indexes]))
+    return queues
+
+
+def _blame(suspects: list[Trial], *, is_last_round: bool) -> None:
+    """Decides which of several patches count as the cause of an effect that they have together."""
+    if is_last_round:
+        blamed = suspects
+    elif any(trial.failure for trial in suspects):
+        blamed = []  # that patch is withdrawn anyway, and the next round shows if that is enough
+    else:
+        blamed = suspects[len(suspects) // 2 :]  # the less urgent half
+
+    for trial in blamed:
+        trial.effects += trial.shared_effects
+
+
+def _checks_to_repeat(candidates: list[Candidate]) -> set[str]:
+    """Returns the checks whose findings the candidates should resolve."""
+    checks: set[str] = set()
+    for candidate in candidates:
+        for problem, _ in candidate:
+            checks.update(finding.check for finding in problem.findings if finding.fix)
+    return checks
 
 
 def _trial(candidate: Candidate) -> Trial:
     fixes = [fix for _, fix in candidate]
+    patch = combine(fixes) or fixes[0]
     objects = frozenset(problem.object for problem, _ in candidate)
-    return Trial(combine(fixes) or fixes[0], objects, sum(map(places_pods, fixes)))
+    placing_fixes = sum(places_pods(fix) for fix in fixes)
+    return Trial(patch, objects, placing_fixes)
 
 
 def _candidates(fixes: Candidate) -> list[Candidate]:
-    """All fixes of a workload; the most urgent one; its fallback; the others."""
-    first = fixes[:1]
-    less_urgent = fixes[1:]
-    problem = first[0][0]
+    """Returns what to try for one workload: all its fixes, the most urgent one, its fallback, and the others."""
+    most_urgent, *less_urgent = fixes
+    problem, _ = most_urgent
     fallback = next(finding.fix.fallback for finding in problem.findings if finding.fix)
-    candidates = [
-        fixes if less_urgent else [],
-        first,
-        [(problem, fallback)] if fallback else [],
-        less_urgent,
-    ]
-    return list(filter(None, candidates))
+
+    candidates = [fixes] if less_urgent else []
+    candidates.append([most_urgent])
+    if fallback:
+        candidates.append([(problem, fallback)])
+    if less_urgent:
+        candidates.append(less_urgent)
+    return candidates
 
 
 def _result(
     problem: Problem, fix: Fix, trial: Trial, recheck: Recheck, rejection: str
 ) -> RehearsedPatch:
-    """The first finding with a fix shows the cause, so it must go away."""
+    """Judges a patch that did no harm. ``rejection`` says why an earlier candidate failed."""
     fixed = [finding for finding in problem.findings if finding.fix]
-    checked = [
-        f
-        for f in fixed
-        if f.check in recheck.checks and (f.check, f.name) not in recheck.inconclusive
-    ]
+    checked = [finding for finding in fixed if recheck.has_judged(finding.check, finding.name)]
     remaining = [finding for finding in checked if finding.id in recheck.failed]
+    # The first finding with a fix shows the cause, so it must go away.
     if remaining and remaining[0] is checked[0]:
         return RehearsedPatch(Verdict.FAILED, f"{remaining[0].check} still fails after it")
 
-    doubts = [_text(effect, problem) for effect in trial.effects]
-    doubts += [] if checked else [f"a copy cannot show that {fixed[0].check} then passes"]
-    if any(
-        change.kind == "NetworkPolicy" or change.api_version.startswith("rbac.")
-        for change in fix.changes
-    ):
+    doubts = [_describe_effect(effect, problem) for effect in trial.effects]
+    if not checked:
+        doubts.append(f"a copy cannot show that {fixed[0].check} then passes")
+    if _changes_access(fix):
         doubts.append("a copy cannot show whether an application needs the access that it removes")
 
-    drains = places_pods(fix) or any(change.kind == "PodDisruptionBudget" for change in fix.changes)
-    gains = [trial.drain_gain * drains, trial.loss_gain * places_pods(fix)]
-    resolution = (
-        f"{'a part of ' * bool(remaining or fix_text.unresolved(problem))}the problem is gone"
-    )
-    needs_others = any(gains) and trial.placing_fixes > 1
-    start = "with the other patches of its workload" if needs_others else "after this"
-    parts = [f"{start}, {' and '.join(filter(None, gains)) or resolution}"] * bool(
-        checked or any(gains)
-    )
-    parts += [f"{remaining[0].check} still fails"] if remaining else []
-    parts += [f"it replaces a patch that failed ({rejection})"] if fix is not problem.fix else []
+    parts = []
+    gains = _describe_gains(fix, trial)
+    if gains:
+        parts.append(gains)
+    elif checked and (remaining or fix_text.unresolved(problem)):
+        parts.append("after this, a part of the problem is gone")
+    elif checked:
+        parts.append("after this, the problem is gone")
+
+    if remaining:
+        parts.append(f"{remaining[0].check} still fails")
+
+    replacement = None
+    if fix is not problem.fix:
+        replacement = fix
+        parts.append(f"it replaces a patch that failed ({rejection})")
+
     verdict = Verdict.INCONCLUSIVE if doubts else Verdict.PASSED
-    return RehearsedPatch(
-        verdict, "; ".join([*parts, *doubts[:1]]), None if fix is problem.fix else fix
+    return RehearsedPatch(verdict, "; ".join([*parts, *doubts[:1]]), replacement)
+
+
+def _changes_access(fix: Fix) -> bool:
+    return any(
+        change.kind == "NetworkPolicy" or change.api_version.startswith("rbac.")
+        for change in fix.changes
     )
 
 
-def _text(effect: Finding, problem: Problem) -> str:
-    """Names no object of another namespace, since a report for one team shows the text."""
+def _describe_gains(fix: Fix, trial: Trial) -> str:
+    """Says what the workload survives because of this fix. Empty if the fix cannot be the reason for a gain."""
+    is_placement = places_pods(fix)
+    is_budget = any(change.kind == "PodDisruptionBudget" for change in fix.changes)
+
+    gains = []
+    if trial.drain_gain and (is_placement or is_budget):
+        gains.append(trial.drain_gain)
+    if trial.loss_gain and is_placement:
+        gains.append(trial.loss_gain)
+    if not gains:
+        return ""
+
+    start = "with the other patches of its workload" if trial.placing_fixes > 1 else "after this"
+    return f"{start}, {' and '.join(gains)}"
+
+
+def _describe_effect(effect: Finding, problem: Problem) -> str:
+    """Describes an effect of a patch. It names no object of another namespace, since a team's report shows it."""
+    namespaces = {"", problem.namespace}
+    if problem.fix:
+        namespaces.update(change.namespace for change in problem.fix.changes)
+
     ref = effect.object
-    fix = problem.fix
-    namespaces = {
-        "",
-        problem.namespace,
-        *(change.namespace for change in (fix.changes if fix else ())),
-    }
-    subject = (
-        effect.subject if ref and ref.namespace in namespaces else "a workload of another namespace"
-    )
-    return f"{subject}: {effect.seen}"
+    if ref and ref.namespace in namespaces:
+        return f"{effect.subject}: {effect.seen}"
+    return f"a workload of another namespace: {effect.seen}"
 
 
 def _recheck(
-    session: Session, model: ReportModel, name: str, twin: Cluster, checks: set[str]
+    session: Session, model: ReportModel, name: str, copy: Cluster, checks: set[str]
 ) -> Recheck:
     """Runs the checks on the copy, under the name of its source, so that their findings have the same ids."""
-    options = session.options
+    checks = checks.intersection(ALLOWED).difference(REHEARSALS)
     tenants = session.readiness(name).tenants
-    checks = (checks & {*ALLOWED}) - {*REHEARSALS}
-    if any(
-        t["model"] != "existing" or any(p["kubeconfig"] for p in t["personas"].values())
-        for t in tenants
-    ):
-        # They would not use the copy.
+    if not all(_can_use_copy(tenant) for tenant in tenants):
         checks = {check for check in checks if not check.startswith("TEN-")}
         tenants = []
 
-    tests = {
-        r.nodeid.partition("[")[0] for r in model.results if r.cluster == name and r.check in checks
-    }
+    tests = set()
+    for result in model.results:
+        if result.cluster == name and result.check in checks:
+            tests.add(result.nodeid.partition("[")[0])
     if not tests:
         return Recheck()
 
-    with temporary.folder(session.folder.path) as folder:
-        order = {"provider": "context", "kubeconfig": twin.state.kubeconfig, "tenants": tenants}
-        (folder / "fleet.json").write_text(json.dumps({"clusters": {name: order}}))
-        (folder / "pytest.ini").write_text(
-            "[pytest]\naddopts = --import-mode=importlib -p no:cacheprovider\n"
-        )
-        arguments = [
-            *[
-                "-c",
-                str(folder / "pytest.ini"),
-                f"--confcutdir={bundled('suites')}",
-                "-p",
-                "no:hypothesispytest",
-            ],
-            *(
-                []
-                if session.config.pluginmanager.hasplugin("k8sha")
-                else ["-p", "pytest_k8sha.plugin"]
-            ),
-            *(str(session.config.rootpath / test) for test in sorted(tests)),
-            *[
-                f"--k8sha-fleet={folder / 'fleet.json'}",
-                f"--k8sha-record={folder / 'record.jsonl'}",
-            ],
-            *["--k8sha-impact=observe", "-qq", "--no-summary", "--assert=plain"],
-            *(
-                f"-pno:{name}"
-                for name in (
-                    "k8sha-terminal",
-                    "k8sha-report",
-                    "xdist",
-                    "xdist.looponfail",
-                    "unittest",
-                )
-            ),
-            *(f"--k8sha-namespace={namespace}" for namespace in options.namespaces),
-            *(f"--k8sha-team-label={key}" for key in options.team_labels),
-        ]
-        environment = {
-            key: value for key, value in os.environ.items() if not key.startswith("PYTEST_")
-        }
-        environment["K8SHA_STATE"] = str(folder)
-        processes.run(
-            [sys.executable, "-m", "pytest", *arguments],
-            timeout=_TIMEOUT,
-            env=environment,
-            check=False,
-        )
-        after = reports.load([folder / "record.jsonl"])
+    order = {"provider": "context", "kubeconfig": copy.state.kubeconfig, "tenants": tenants}
+    after = _run_tests(session, sorted(tests), {"clusters": {name: order}})
+    return _read_recheck(after, is_foreign=name in findings.foreign_clusters(model))
 
-    is_foreign = name in findings.foreign_clusters(model)
-    return Recheck(
-        {r.check for r in after.results if r.findings and not (r.unfinished or r.partly_kept)},
-        {
-            finding.id
-            for result in after.results
-            for finding in findings.of_result(result, foreign=is_foreign)
-        },
-        {(finding.check, finding.name) for finding in findings.all_inconclusive_subjects(after)},
-    )
+
+def _can_use_copy(tenant: dict[str, Any]) -> bool:
+    """Returns whether a tenant's checks would send their requests to the copy, and not to its source."""
+    if tenant["model"] != "existing":
+        return False
+    return not any(persona["kubeconfig"] for persona in tenant["personas"].values())
+
+
+def _run_tests(session: Session, tests: list[str], fleet: dict[str, Any]) -> ReportModel:
+    """Runs bundled checks read-only in a new pytest process, and returns their record."""
+    with temporary.folder(session.folder.path) as folder:
+        fleet_file = folder / "fleet.json"
+        fleet_file.write_text(json.dumps(fleet))
+        ini = folder / "pytest.ini"
+        ini.write_text("[pytest]\naddopts = --import-mode=importlib -p no:cacheprovider\n")
+        record = folder / "record.jsonl"
+
+        arguments = [str(session.config.rootpath / test) for test in tests]
+        arguments += ["-qq", "--no-summary"]
+        arguments += disable_plugins(
+            HYPOTHESIS_PLUGIN, TERMINAL_PLUGIN, REPORT_PLUGIN, *UNUSED_BY_CHECKS
+        )
+        arguments += k8sha_options(
+            fleet=fleet_file,
+            record=record,
+            impact="observe",
+            namespace=session.options.namespaces,
+            team_label=session.options.team_labels,
+        )
+        # "k8sha" is the name of the entry point, through which the child loads the plugin too.
+        plugins = [] if session.config.pluginmanager.hasplugin("k8sha") else [PLUGIN]
+        argv = pytest_command(arguments, plugins=plugins, suites_ini=ini, rewrite_assertions=False)
+
+        env = {key: value for key, value in os.environ.items() if not key.startswith("PYTEST_")}
+        env["K8SHA_STATE"] = str(folder)
+        processes.run(argv, timeout=_TIMEOUT, env=env, check=False)
+        return reports.load([record])
+
+
+def _read_recheck(model: ReportModel, *, is_foreign: bool) -> Recheck:
+    recheck = Recheck()
+    for result in model.results:
+        # Only a complete result shows that a finding is gone.
+        if result.findings and not (result.unfinished or result.partly_kept):
+            recheck.checks.add(result.check)
+        for finding in findings.of_result(result, foreign=is_foreign):
+            recheck.failed.add(finding.id)
+
+    for finding in findings.all_inconclusive_subjects(model):
+        recheck.inconclusive.add((finding.check, finding.name))
+    return recheck

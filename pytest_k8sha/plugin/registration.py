@@ -11,6 +11,7 @@ import pytest
 
 from pytest_k8sha.core import signals
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.pytest_command import TERMINAL_PLUGIN
 from pytest_k8sha.plugin.fault_search import FaultSearch
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.test_namespaces import TestNamespaces
@@ -45,7 +46,7 @@ def register(session: Session) -> None:
 
     results = Results(session)
     manager.register(results, "k8sha-results")
-    manager.register(Terminal(session, results), "k8sha-terminal")
+    manager.register(Terminal(session, results), TERMINAL_PLUGIN)
     manager.register(Waits(session), "k8sha-waits")
     manager.register(End(session, results), "k8sha-end")
     if manager.hasplugin("xdist"):

@@ -17,6 +17,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.pytest_command import REPORT_PLUGIN
 from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, files, salt
 from pytest_k8sha.plugin.failure_text import Body
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.findings import History
     from pytest_k8sha.reports.model import ReportModel
 
-REPORT = "k8sha-report"
+REPORT = REPORT_PLUGIN
 """``-p no:k8sha-report`` omits the report. `k8sha run` passes it, and writes the report itself."""
 
 

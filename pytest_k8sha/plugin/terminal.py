@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.pytest_command import TODO_LIST_PLUGIN
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.plugin.failure_text import Body
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
 WORST = 5
 TABLE_ROWS = 12
-TODO_LIST = "k8sha-todo-list"
+TODO_LIST = TODO_LIST_PLUGIN
 """``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
 _MARKUP = {
     Verdict.PASSED: {"green": True},

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.cli.run_outcome import Outcome, last_whole
+from pytest_k8sha.cli.run_outcome import RunOutcome, last_whole
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.reports import load
 from pytest_k8sha.reports.exceptions import Rule
@@ -31,12 +31,12 @@ def write(path: Path, *results: dict[str, Any], **end: Any) -> Path:
     return path
 
 
-def outcome(path: Path, level: str = "any", *earlier: Path, **changes: Any) -> Outcome:
+def outcome(path: Path, level: str = "any", *earlier: Path, **changes: Any) -> RunOutcome:
     """Of a record, with an exception where there are ``changes`` of `RULE`."""
     rules = (
         (Path("exceptions.yaml"), [Rule.model_validate({**RULE, **changes})]) if changes else None
     )
-    return Outcome(path, load([path]), level, list(earlier), rules)
+    return RunOutcome(path, load([path]), level, list(earlier), rules)
 
 
 def test_an_accepted_finding_ends_a_run_well(
