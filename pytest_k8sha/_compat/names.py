@@ -305,7 +305,12 @@ NAMES = {
     },
     "plugin.progress": {"PATIENCE": "DISPLAY_DELAY"},
     "plugin.unusable_clusters": {"demand": "require_usable"},
-    "plugin.verdicts": {"demand_of_cluster": "require_of_cluster"},
+    "plugin.verdicts": {
+        "DIAGNOSTICS": "plugin.pytest_reports:DIAGNOSTICS",
+        "OTHERS_KEPT": "plugin.stored_findings:OTHERS_KEPT",
+        "PASSED_KEPT": "plugin.stored_findings:PASSED_KEPT",
+        "demand_of_cluster": "plugin.requirements:require_of_cluster",
+    },
     "plugin.xdist": {
         "FOLDER_DEADLINE": "plugin.xdist_files:FOLDER_DEADLINE",
         "greet": "send_rendezvous_path",

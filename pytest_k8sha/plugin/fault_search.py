@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 import pytest
 
@@ -17,7 +18,7 @@ from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault
 from pytest_k8sha.plugin.item_state import Case, case_of, is_search
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.findings import Findings
+    from pytest_k8sha.faults.calls.findings import Findings, Problem
     from pytest_k8sha.faults.calls.search import Faults
     from pytest_k8sha.plugin.running_test import ClusterInTest
     from pytest_k8sha.plugin.session import Session
@@ -41,40 +42,50 @@ class SearchSpec:
 
     @classmethod
     def of(cls, item: Any) -> SearchSpec:
-        """Raises `UsageError` for an invalid marker or fault."""
+        """Reads the marker and the options of a test. Raises `UsageError` for an invalid marker or fault."""
         marker = item.get_closest_marker("k8sha_search")
+        positional = marker.args if marker else ()
         arguments = marker.kwargs if marker else {}
+
         allowed = [name for name in cls.__annotations__ if name != "replay"]
-        unknown = [*(marker.args if marker else ()), *(arguments.keys() - set(allowed))]
+        unknown = [*positional, *(arguments.keys() - set(allowed))]
         if unknown:
             raise UsageError(
                 "the marker k8sha_search has no such argument", value=unknown[0], allowed=allowed
             )
 
         for name, value in arguments.items():
-            if name not in {"required", "namespaces"}:
-                if type(value) not in {int, float} or value <= 0:
-                    raise UsageError(
-                        f"`{name}` of the marker k8sha_search must be a positive number",
-                        value=value,
-                    )
-            elif value is not None and not (
-                isinstance(value, (list, tuple, set))
-                and all(_ENTRY.fullmatch(str(entry)) for entry in value)
-            ):
-                example = '["db", "api -> cache"]' if name == "required" else '["shop"]'
-                raise UsageError(
-                    f"`{name}` of the marker k8sha_search must be a list such as {example}",
-                    value=value,
-                )
+            _validate_argument(name, value)
 
-        return cls(**arguments, replay=tuple(map(CallFault.parse, item.config.option.k8sha_break)))
+        replay = tuple(CallFault.parse(text) for text in item.config.option.k8sha_break)
+        return cls(**arguments, replay=replay)
+
+
+def _validate_argument(name: str, value: Any) -> None:
+    examples = {"required": '["db", "api -> cache"]', "namespaces": '["shop"]'}
+    if name not in examples:
+        # Not isinstance, which accepts True.
+        if type(value) not in {int, float} or value <= 0:
+            problem = f"`{name}` of the marker k8sha_search must be a positive number"
+            raise UsageError(problem, value=value)
+        return
+
+    if value is None:
+        return
+
+    is_list = isinstance(value, (list, tuple, set))
+    if not is_list or not all(_ENTRY.fullmatch(str(entry)) for entry in value):
+        problem = f"`{name}` of the marker k8sha_search must be a list such as {examples[name]}"
+        raise UsageError(problem, value=value)
 
 
 class FaultSearch:
+    """The hooks that replace the one call of a test function by a search."""
+
     def __init__(self, session: Session) -> None:
         self._session = session
         self._running = False
+        """Whether a search is calling the test function, through the same hook."""
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
@@ -98,25 +109,27 @@ class FaultSearch:
         return True
 
     def _search(self, case: Case, spec: SearchSpec) -> None:
+        """Runs the test without a fault, then with each set of faults, and judges the runs."""
         from pytest_k8sha.faults.calls.findings import MARGIN, Findings
         from pytest_k8sha.faults.calls.runner import ProxiedTest
         from pytest_k8sha.faults.calls.search import Search
 
         cluster = self._session.cluster(case.cluster)
         timer = clock.Deadline(0)
-        test = cast("ClusterInTest", cluster.running_test)
-        for name in spec.namespaces or ():
+        namespaces = spec.namespaces or []
+        for name in namespaces:
             if not cluster.resource("v1", "Namespace").find(name):
-                raise UsageError(
-                    "`namespaces` of the marker k8sha_search names no namespace of the cluster",
-                    value=name,
+                problem = (
+                    "`namespaces` of the marker k8sha_search names no namespace of the cluster"
                 )
+                raise UsageError(problem, value=name)
 
-        proxy = test.proxy("k8sha_search", spec.namespaces or ())
+        test = cast("ClusterInTest", cluster.running_test)
+        proxy = test.proxy("k8sha_search", namespaces)
         proxy.hang_limit = spec.max_timeout + MARGIN
         runner = ProxiedTest(cluster, proxy, partial(_run_once, case), test.ready_namespaces)
         with runner.started() as first:
-            # under a fault, a skip counts as a failure.
+            # Only the run without a fault may skip the test. Under a fault, a skip counts as a failure.
             if isinstance(first.error, pytest.skip.Exception):
                 raise first.error
 
@@ -127,13 +140,13 @@ class FaultSearch:
             search.run(first)
             findings.confirm()
 
-        needs = {
-            dependency: "" if spec.replay else findings.need(dependency)
-            for dependency in findings.dependencies
-        }
-        test.record_edges(
-            [proxy.edge(dependency, case.item.nodeid, need) for dependency, need in needs.items()]
-        )
+        edges = []
+        for dependency in findings.dependencies:
+            # A replay tries too few faults to tell whether a dependency is required.
+            need = "" if spec.replay else findings.need(dependency)
+            edges.append(proxy.edge(dependency, case.item.nodeid, need))
+        test.record_edges(edges)
+
         case.judge.measure("runs of the test", runner.runs, "runs")
         _conclude(case, findings, f"{runner.runs} runs in {timer.spent:.0f} s")
 
@@ -147,10 +160,10 @@ class FaultSearch:
 
 
 def _run_once(case: Case) -> BaseException | None:
-    """Only the first run adds to the test's report."""
+    """Calls the test function, and returns the error that failed it. Only the first run adds to the test's report."""
     judge = case.judge
-    findings = len(judge.findings)
-    timelines = len(judge.timelines)
+    earlier_findings = len(judge.findings)
+    earlier_timelines = len(judge.timelines)
     try:
         case.item.ihook.pytest_pyfunc_call(pyfuncitem=case.item)
     except (pytest.exit.Exception, NotEvaluated, UsageError):
@@ -158,67 +171,39 @@ def _run_once(case: Case) -> BaseException | None:
     except (Exception, pytest.fail.Exception, pytest.skip.Exception) as error:  # noqa: BLE001 - whatever fails a test
         return error
     else:
-        unmet = [
-            f
-            for f in judge.findings[findings:]
-            if f.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}
-        ]
-        return AssertionError(str(unmet[0])) if unmet else None
+        for finding in judge.findings[earlier_findings:]:
+            if finding.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+                return AssertionError(str(finding))
+        return None
     finally:
-        del (
-            judge.findings[findings or len(judge.findings) :],
-            judge.timelines[timelines or len(judge.timelines) :],
-        )
+        if earlier_findings:
+            del judge.findings[earlier_findings:]
+        if earlier_timelines:
+            del judge.timelines[earlier_timelines:]
 
 
 def _conclude(case: Case, findings: Findings, effort: str) -> None:
-    from pytest_k8sha.faults.calls import summary
+    """Reports the search. Fails the test if the faults show a problem, and raises `Inconclusive` if they prove
+    nothing."""
     from pytest_k8sha.faults.calls.engine import require_effect
-    from pytest_k8sha.faults.calls.findings import REMEDIES
 
     search = findings.search
-    replay = partial(_replay_command, case.item)
     problems = findings.problems()
-    run = search.results.get(search.replay)
-    if run:
-        require_effect(run.faults, run.calls)
-        if run.error and not isinstance(run.error, pytest.skip.Exception):
+    replayed = search.results.get(search.replay)
+    if replayed:
+        # The user replays a fault to debug it, so the test fails with its own error.
+        require_effect(replayed.faults, replayed.calls)
+        if replayed.error and not isinstance(replayed.error, pytest.skip.Exception):
             for problem in problems:
-                run.error.add_note(f"- {problem.text}")
-            raise run.error
-        if run.failed and not problems:
-            pytest.fail(run.reason, pytrace=False)
+                replayed.error.add_note(f"- {problem.text}")
+            raise replayed.error
+        if replayed.failed and not problems:
+            pytest.fail(replayed.reason, pytrace=False)
     elif findings.dependencies:
-        case.item.add_report_section(
-            "call", SECTION, "\n".join([effort, *summary.overview(findings, replay)])
-        )
-        tables = {
-            "dependencies": summary.rows(findings),
-            "smallest sets of faults": [
-                {"replay": replay(run.faults)} for run in findings.smallest_sets()
-            ],
-            "not tried": [
-                {"faults": f, "reason": r}
-                for r, names in summary.untried(findings).items()
-                for f in names
-            ],
-        }
-        case.judge.tables |= {name: list(rows) for name, rows in tables.items() if rows}
-
-    lines = []
-    for problem in problems:
-        remedy = REMEDIES[problem.kind]
-        command = replay(problem.run.faults)
-        subject = str(problem.run.faults[-1].dependency)
-        case.judge.failed(
-            subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`"
-        )
-        lines += [f"- {problem.text}", f"    remedy: {remedy}", f"    replay: {command}"]
+        _report_search(case, findings, effort)
 
     if problems:
-        case.explained = True
-        count = "one problem" if len(problems) == 1 else f"{len(problems)} problems"
-        pytest.fail("\n".join([f"the faults show {count}:", *lines]), pytrace=False)
+        _fail(case, problems)
 
     if search.incomplete:
         raise Inconclusive(
@@ -232,14 +217,62 @@ def _conclude(case: Case, findings: Findings, effort: str) -> None:
         )
 
 
-def _replay_command(item: pytest.Item, faults: Faults) -> str:
-    """Repeats the options for clusters that are on the command line; the ini file applies by itself."""
-    config = item.config
-    typed = {argument.partition("=")[0] for argument in map(str, config.invocation_params.args)}
-    clusters = {name: config.getoption(name) for name in ("k8sha_cluster", "k8sha_fleet")}
-    kept = {
-        name: value for name, value in clusters.items() if f"--{name.replace('_', '-')}" in typed
+def _report_search(case: Case, findings: Findings, effort: str) -> None:
+    """Adds the overview to the terminal output, and its tables to the record."""
+    from pytest_k8sha.faults.calls import summary
+
+    replay = partial(_replay_command, case.item)
+    overview = "\n".join([effort, *summary.overview(findings, replay)])
+    case.item.add_report_section("call", SECTION, overview)
+
+    dependencies = summary.rows(findings)
+    smallest = [{"replay": replay(run.faults)} for run in findings.smallest_sets()]
+    untried = []
+    for reason, sets in summary.untried(findings).items():
+        untried += [{"faults": faults, "reason": reason} for faults in sets]
+
+    tables = {
+        "dependencies": dependencies,
+        "smallest sets of faults": smallest,
+        "not tried": untried,
     }
-    options = commands.options(**kept, k8sha_break=list(map(str, faults)))
+    for name, rows in tables.items():
+        if rows:
+            case.judge.tables[name] = list(rows)
+
+
+def _fail(case: Case, problems: Sequence[Problem]) -> NoReturn:
+    """Records a finding for each problem, and fails the test with all of them."""
+    from pytest_k8sha.faults.calls.findings import REMEDIES
+
+    count = "one problem" if len(problems) == 1 else f"{len(problems)} problems"
+    lines = [f"the faults show {count}:"]
+    for problem in problems:
+        remedy = REMEDIES[problem.kind]
+        command = _replay_command(case.item, problem.run.faults)
+        subject = str(problem.run.faults[-1].dependency)
+        case.judge.failed(
+            subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`"
+        )
+        lines += [f"- {problem.text}", f"    remedy: {remedy}", f"    replay: {command}"]
+
+    case.explained = True
+    pytest.fail("\n".join(lines), pytrace=False)
+
+
+def _replay_command(item: pytest.Item, faults: Faults) -> str:
+    """Returns the command that runs the test with these faults."""
+    config = item.config
+    typed = {str(argument).partition("=")[0] for argument in config.invocation_params.args}
+
+    # It repeats only the clusters of the command line. The ini file applies by itself.
+    clusters = {}
+    if "--k8sha-cluster" in typed:
+        clusters["k8sha_cluster"] = config.getoption("k8sha_cluster")
+    if "--k8sha-fleet" in typed:
+        clusters["k8sha_fleet"] = config.getoption("k8sha_fleet")
+    options = commands.options(**clusters, k8sha_break=[str(fault) for fault in faults])
+
     path = os.path.relpath(item.path, config.invocation_params.dir)
-    return commands.command("pytest {} {}", f"{path}::{item.nodeid.partition('::')[2]}", options)
+    name = item.nodeid.partition("::")[2]
+    return commands.command("pytest {} {}", f"{path}::{name}", options)

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.plugin.verdicts import DIAGNOSTICS
+from pytest_k8sha.plugin.pytest_reports import DIAGNOSTICS
 
 COLUMNS = (("Verdict", "k8sha.verdict"), ("Check", "k8sha.check"), ("Cluster", "k8sha.cluster"))
 

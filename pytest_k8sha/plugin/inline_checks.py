@@ -1,7 +1,9 @@
-"""`Cluster.check`: a check of the suites, called from inside another test.
+"""Implements `Cluster.check`, which runs a check of the suites inside another test.
 
-pytest has not collected the check's file, so its fixtures and those of its conftest.py are resolved here. They last for
-one call, whatever their scope, so each call sees the current objects.
+pytest runs every other check, but it cannot run these. It fixes the fixtures of a test at collection, when the ids are
+not known, and it would keep a suite's session fixtures from one call to the next. So `find` loads the check with the
+fixtures of its file and its conftest.py, and `_Request` calls them. They last for one check, whatever their scope, so
+each check sees the current objects of the calling test's namespaces.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS
@@ -23,10 +26,10 @@ from pytest_k8sha.plugin import twin_checks
 from pytest_k8sha.plugin.failure_text import compose
 from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
 from pytest_k8sha.plugin.item_state import Needs, judge_of
-from pytest_k8sha.plugin.verdicts import require_of_cluster, unfit_for
-from pytest_k8sha.rules.catalogue import ID_PATTERN, SUITES, CheckSpec, spec_of
+from pytest_k8sha.plugin.requirements import require_of_cluster, unfit_for
+from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.system_checks import INDEX_FILE, third_party_checks
+from pytest_k8sha.rules.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
 
 if TYPE_CHECKING:
     import pytest
@@ -50,34 +53,38 @@ class Check:
 
 
 def find(check_id: str) -> Check:
-    """Returns a built-in or third-party check. Raises `UsageError` with similar ids."""
-    ids = {
-        path: ID_PATTERN.findall(path.read_text())
-        for path in sorted(bundled("suites").rglob("test_*.py"))
-    }
-    if not any(check_id in in_file for in_file in ids.values()):
-        for third_party_id in third_party_checks():
-            ids[bundled("suites", SUITES[third_party_id[:3]], INDEX_FILE)].append(third_party_id)
+    """Loads a built-in or third-party check with its fixtures. Raises `UsageError` with similar ids."""
+    path = _test_file(str(check_id))
+    definitions = runpy.run_path(str(path))
+    conftest = path.with_name("conftest.py")
+    if conftest.exists():
+        # As in pytest, a fixture of the test file overrides one of conftest.py.
+        definitions = runpy.run_path(str(conftest)) | definitions
 
-    for path in (path for path in ids if check_id in ids[path]):
-        module = runpy.run_path(str(path))
-        conftest = path.with_name("conftest.py")
-        for function in module.values():
-            spec = spec_of(function)
-            if spec and spec.id == check_id:
-                names = [
-                    *(runpy.run_path(str(conftest)) if conftest.exists() else {}).items(),
-                    *module.items(),
-                ]
-                wrappers = [(name, value) for name, value in names if hasattr(value, "__wrapped__")]
-                fixtures = {
-                    name: value.__wrapped__ for name, value in wrappers if not spec_of(value)
-                }
-                return Check(spec, function, fixtures)
+    checks = {}
+    fixtures = {}
+    for name, value in definitions.items():
+        spec = spec_of(value)
+        if spec:
+            checks[spec.id] = spec, value
+        elif hasattr(value, "__wrapped__"):  # pytest does not let a fixture be called directly
+            fixtures[name] = value.__wrapped__
 
-    similar = get_close_matches(
-        str(check_id).upper(), {name for names in ids.values() for name in names}
-    )
+    spec, function = checks[check_id]
+    return Check(spec, function, fixtures)
+
+
+def _test_file(check_id: str) -> Path:
+    """Returns the file of the bundled suites from which pytest would collect a check."""
+    nodes = built_in_nodes([bundled("suites")])
+    if check_id in nodes:
+        return Path(nodes[check_id].rpartition("::")[0])
+
+    third_party = third_party_checks()
+    if check_id in third_party:
+        return bundled("suites", SUITES[check_id[:3]], INDEX_FILE)
+
+    similar = get_close_matches(check_id.upper(), [*nodes, *third_party])
     hint = f"; similar: {', '.join(similar)}" if similar else ""
     raise UsageError(
         "the suites have no such check", value=check_id, remedy=f"`k8sha catalog` lists them{hint}"
@@ -86,12 +93,14 @@ def find(check_id: str) -> Check:
 
 @dataclass
 class _Request:
-    """Replaces pytest's ``request``. Fixtures that the suite does not define come from the calling test."""
+    """Stands for pytest's ``request`` during one check. Fixtures that the suite does not define come from pytest."""
 
     outer: pytest.FixtureRequest
+    """The request of the calling test."""
     fixtures: Mapping[str, Callable[..., Any]]
     values: dict[str, Any]
     stack: ExitStack
+    """Collects the teardown of the fixtures."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.outer, name)
@@ -99,21 +108,29 @@ class _Request:
     def getfixturevalue(self, name: str) -> Any:
         if name == "request":
             return self
-        if name not in self.values:
-            fixture = self.fixtures.get(name)
-            self.values[name] = self.call(fixture) if fixture else self.outer.getfixturevalue(name)
+        if name in self.values:
+            return self.values[name]
+
+        if name in self.fixtures:
+            self.values[name] = self.call(self.fixtures[name])
+        else:
+            self.values[name] = self.outer.getfixturevalue(name)
         return self.values[name]
 
     def call(self, function: Callable[..., Any]) -> Any:
+        """Calls a check or a fixture with the fixtures that it requests."""
         for marker in getattr(function, "pytestmark", ()):
-            for name in marker.args if marker.name == "usefixtures" else ():
-                self.getfixturevalue(name)
+            if marker.name == "usefixtures":
+                for name in marker.args:
+                    self.getfixturevalue(name)
 
-        value = function(**{name: self.getfixturevalue(name) for name in _fixture_names(function)})
-        if inspect.isgeneratorfunction(function):
-            self.stack.callback(next, value, None)
-            return next(value)
-        return value
+        arguments = {name: self.getfixturevalue(name) for name in _fixture_names(function)}
+        if not inspect.isgeneratorfunction(function):
+            return function(**arguments)
+
+        generator = function(**arguments)
+        self.stack.callback(next, generator, None)  # runs the code after its yield
+        return next(generator)
 
 
 def _fixture_names(function: Callable[..., Any]) -> list[str]:
@@ -139,47 +156,27 @@ def run(
     """Runs the checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass; the message
     starts with ``preface``. An ``optional`` check may skip all of its subjects; the test's report then lists it."""
     texts = []
-    verdicts = set()
+    has_failed = False
+    printed_remedies: dict[str, str] = {}
     pending = list(checks)
-    remedies: dict[str, str] = {}
     while pending:
         check = pending.pop(0)
-        spec, (judge, error) = check.spec, _evaluate(check, session, cluster, namespaces, request)
+        spec = check.spec
+        judge, error = _evaluate(check, session, cluster, namespaces, request)
         verdict, reason = judge.conclude(error)
-        verdicts.add(verdict)
-        of_test = judge_of(request.node)
-        of_test.timelines.extend(judge.timelines)
-        of_test.measures.extend(
-            replace(m, name=f"{spec.id} {m.name}") for m in judge.measures if m.outage
-        )
         if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
             judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
             verdict = Verdict.PASSED
 
-        for name, rows in judge.tables.items():
-            of_test.table(name, [*of_test.tables.get(name, []), *rows])
-
+        _copy_measurements(spec, judge, judge_of(request.node))
+        if verdict is Verdict.FAILED:
+            has_failed = True
         if verdict is not Verdict.PASSED:
-            result = {
-                "check": spec.id,
-                "cluster": cluster.name,
-                "verdict": verdict,
-                "reason": reason,
-                "controls": [],
-            }
-            findings = {
-                "findings": [finding.as_dict() for finding in judge.findings],
-                "subjects": judge.count(),
-            }
-            remedy = spec.remedy if verdict is Verdict.FAILED else ""
-            texts.append(
-                compose(
-                    {**spec.as_dict(), **result, **findings, "remedy": remedy}, printed=remedies
-                )
-            )
+            result = _result(spec, cluster, judge, verdict, reason)
+            texts.append(compose(result, printed=printed_remedies))
 
-        if spec.id == REPLICATION and not any(map(_can_take_a_fault, judge.findings)):
-            blocked = set(DATABASE_CHECKS) - set(optional if verdict is Verdict.FAILED else ())
+        if spec.id == REPLICATION:
+            blocked = _blocked_checks(judge, verdict, optional)
             ids = [other.spec.id for other in pending if other.spec.id in blocked]
             if ids:
                 texts.append(
@@ -187,9 +184,50 @@ def run(
                 )
                 pending = [other for other in pending if other.spec.id not in blocked]
 
-    if texts:
-        message = session.redact("\n\n".join(filter(None, [preface, *texts])))
-        raise (AssertionError if Verdict.FAILED in verdicts else Inconclusive)(message)
+    if not texts:
+        return
+
+    message = session.redact("\n\n".join(text for text in [preface, *texts] if text))
+    if has_failed:
+        raise AssertionError(message)
+    raise Inconclusive(message)
+
+
+def _copy_measurements(spec: CheckSpec, judge: Judge, test_judge: Judge) -> None:
+    """Adds the timelines, outages and tables of a check to the report of the calling test."""
+    test_judge.timelines.extend(judge.timelines)
+    for measure in judge.measures:
+        if measure.outage:
+            test_judge.measures.append(replace(measure, name=f"{spec.id} {measure.name}"))
+
+    for name, rows in judge.tables.items():
+        test_judge.table(name, [*test_judge.tables.get(name, []), *rows])
+
+
+def _result(
+    spec: CheckSpec, cluster: Cluster, judge: Judge, verdict: Verdict, reason: str
+) -> dict[str, Any]:
+    """Returns the fields of a record line that `compose` needs."""
+    return {
+        **spec.as_dict(),
+        "check": spec.id,
+        "cluster": cluster.name,
+        "verdict": verdict,
+        "reason": reason,
+        "controls": [],
+        "findings": [finding.as_dict() for finding in judge.findings],
+        "subjects": judge.count(),
+        "remedy": spec.remedy if verdict is Verdict.FAILED else "",
+    }
+
+
+def _blocked_checks(replication: Judge, verdict: Verdict, optional: Collection[str]) -> set[str]:
+    """Returns the database checks that are not run after this result of the replication check."""
+    if any(_can_take_a_fault(finding) for finding in replication.findings):
+        return set()
+    if verdict is Verdict.FAILED:
+        return set(DATABASE_CHECKS) - set(optional)
+    return set(DATABASE_CHECKS)
 
 
 def await_databases(
@@ -214,7 +252,7 @@ def await_databases(
 
 
 def _can_take_a_fault(finding: Finding) -> bool:
-    """A single server is still killed, to see whether it restarts with its data."""
+    """Returns whether a database is fit for a fault. A single server is, to see whether it restarts with its data."""
     return finding.verdict is Verdict.PASSED or finding.code == "no-replica"
 
 
@@ -232,6 +270,7 @@ def _evaluate(
 
     spec = check.spec
     judge = Judge(rule=spec.title, remedy=spec.remedy)
+    # These replace the fixtures of the same names.
     values = {
         "cluster": cluster,
         "namespaces": namespaces,

@@ -68,29 +68,38 @@ class Case:
         return self.spec is not None and _is_in_suites(self.item.path)
 
     def namespaces_on(self, cluster: str) -> list[str]:
-        """The namespaces of the test on one cluster."""
-        return list(
-            dict.fromkeys(
-                [*(self.namespaces if cluster == self.cluster else ()), *self.used.get(cluster, ())]
-            )
-        )
+        """Returns the namespaces of the test on one cluster."""
+        created = self.namespaces if cluster == self.cluster else []
+        used = self.used.get(cluster, {})
+        return list(dict.fromkeys([*created, *used]))
 
     def describe(self) -> dict[str, Any]:
         """Returns the record fields of a result that are known before the test runs."""
-        spec = self.spec.as_dict() if self.spec else {}
-        return {
-            "check": spec.get("id", ""),
-            "title": spec.get("title", "") or self.item.nodeid,
-            "suite": spec.get("suite", ""),
-            "severity": spec.get("severity", ""),
-            "impact": spec.get("impact", "") or str(self.needs.impact or ""),
-            "controls": spec.get("controls", []),
-            "why": spec.get("why", ""),
-            "remedy": spec.get("remedy", ""),
+        fields: dict[str, Any] = {
+            "check": "",
+            "title": self.item.nodeid,
+            "suite": "",
+            "severity": "",
+            "impact": str(self.needs.impact or ""),
+            "controls": [],
+            "why": "",
+            "remedy": "",
             "cluster": self.cluster,
             "nodeid": self.item.nodeid,
-            **({"causes": spec["causes"]} if spec.get("causes") and not self.is_bundled else {}),
         }
+        if self.spec is None:
+            return fields
+
+        spec = self.spec.as_dict()
+        fields["check"] = spec["id"]
+        for key in ("title", "suite", "severity", "impact", "controls", "why", "remedy"):
+            if spec.get(key):
+                fields[key] = spec[key]
+
+        # Reports take the causes of a bundled check from its declaration.
+        if spec.get("causes") and not self.is_bundled:
+            fields["causes"] = spec["causes"]
+        return fields
 
 
 @cache
@@ -107,29 +116,34 @@ def needs_of(item: Any) -> Needs:
     if spec:
         return Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
 
-    impact = "disrupt" if is_search(item) else _one(item, "k8sha_impact", str)
-    clusters = _one(item, "k8sha_clusters", int)
-    requires = [
-        requirement for marker in item.iter_markers("k8sha_requires") for requirement in marker.args
-    ]
-    return Needs(Impact.parse(impact) if impact else None, tuple(requires), clusters or 1)
+    level = "disrupt" if is_search(item) else _marker_argument(item, "k8sha_impact", str)
+    clusters = _marker_argument(item, "k8sha_clusters", int) or 1
+    requires: list[str] = []
+    for marker in item.iter_markers("k8sha_requires"):
+        requires += marker.args
+
+    impact = Impact.parse(level) if level else None
+    return Needs(impact, tuple(requires), clusters)
 
 
 def is_search(item: Any) -> bool:
-    """Whether an ordinary test is run with faults on the calls of its workloads."""
-    options = item.config.getoption("k8sha_search", default=False) or item.config.getoption(
-        "k8sha_break", default=()
-    )
-    return (
-        bool(options or item.get_closest_marker("k8sha_search"))
-        and spec_of(getattr(item, "obj", None)) is None
-    )
+    """Returns whether an ordinary test is run with faults on the calls of its workloads."""
+    if spec_of(getattr(item, "obj", None)) is not None:
+        return False
+    if item.get_closest_marker("k8sha_search"):
+        return True
+
+    searches = item.config.getoption("k8sha_search", default=False)
+    replays = item.config.getoption("k8sha_break", default=())
+    return bool(searches or replays)
 
 
-def _one(item: Any, name: str, kind: type) -> Any:
+def _marker_argument(item: Any, name: str, kind: type) -> Any:
+    """Returns the only argument of a marker, or None if the test does not have the marker."""
     marker = item.get_closest_marker(name)
     if marker is None:
         return None
+
     if len(marker.args) != 1 or marker.kwargs or not isinstance(marker.args[0], kind):
         raise UsageError(
             f"the marker {name} takes one {kind.__name__}", value=(*marker.args, *marker.kwargs)
@@ -143,24 +157,29 @@ def case_of(item: pytest.Item) -> Case | None:
     if cached is not None:
         return cached
 
-    names: Sequence[str] = getattr(item, "fixturenames", ())
+    fixtures: Sequence[str] = getattr(item, "fixturenames", ())
     spec = spec_of(getattr(item, "obj", None))
-    if ROOT not in names and spec is None:
+    if ROOT not in fixtures and spec is None:
         return None
 
-    callspec = getattr(item, "callspec", None)
+    callspec = getattr(item, "callspec", None)  # only a parametrised test has one
     cluster = callspec.params.get(TARGET, "") if callspec else ""
     needs = needs_of(item)
-    read_only = needs.impact in {None, Impact.OBSERVE}
+
+    uses_fleet = "fleet" in fixtures
+    everywhere = not cluster and (uses_fleet or OVERVIEW in fixtures)
+    is_read_only = needs.impact in {None, Impact.OBSERVE}
+    judge = Judge(rule=spec.title, remedy=spec.remedy) if spec else Judge()
+
     case = Case(
         item=item,
         spec=spec,
         needs=needs,
         cluster=cluster,
-        everywhere=not cluster and bool({"fleet", OVERVIEW} & set(names)),
-        overlooks=not cluster and read_only and OVERVIEW in names and "fleet" not in names,
-        judged=spec is not None or "judge" in names,
-        judge=Judge(rule=spec.title, remedy=spec.remedy) if spec else Judge(),
+        everywhere=everywhere,
+        overlooks=everywhere and is_read_only and not uses_fleet,
+        judged=spec is not None or "judge" in fixtures,
+        judge=judge,
     )
     item.stash[CASE] = case
     return case

@@ -46,9 +46,7 @@ def _write(session: Session, state: ClusterState, folder: Path) -> int:
     logs = session.registry.get(state.provider).logs(state)
     left = MAX_CLUSTER_BYTES
     count = 0
-    for name, path in sorted(
-        logs.items(), key=lambda item: -item[1].stat().st_mtime if item[1].exists() else 0.0
-    ):
+    for name, path in sorted(logs.items(), key=lambda item: -_modified(item[1])):
         if left <= 0 or not path.is_file():
             continue
 
@@ -65,3 +63,7 @@ def _write(session: Session, state: ClusterState, folder: Path) -> int:
         left -= len(text)
         count += 1
     return count
+
+
+def _modified(path: Path) -> float:
+    return path.stat().st_mtime if path.exists() else 0.0

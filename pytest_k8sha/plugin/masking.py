@@ -24,18 +24,20 @@ def mask_report(
     report: pytest.TestReport, mask: Callable[[str], str], *, traceback: bool = True
 ) -> None:
     """Masks secrets in the report in place, so that its traceback keeps its structure."""
-    if isinstance(report.longrepr, tuple):  # a skip: path, line and reason
-        report.longrepr = (
-            (*report.longrepr[:2], mask(report.longrepr[2])) if traceback else report.longrepr
-        )
+    if traceback and isinstance(report.longrepr, tuple):  # a skip
+        path, line, message = report.longrepr
+        report.longrepr = (path, line, mask(message))
     elif traceback:
         report.longrepr = _masked(report.longrepr, mask)
 
     report.sections = [(title, mask(text)) for title, text in report.sections]
-    report.user_properties = [
-        (name, value if name.startswith("k8sha.") else _masked(value, mask))
-        for name, value in report.user_properties
-    ]
+
+    properties = []
+    for name, value in report.user_properties:
+        is_from_result = name.startswith("k8sha.")  # which is masked separately
+        properties.append((name, value if is_from_result else _masked(value, mask)))
+    report.user_properties = properties
+
     reason = getattr(report, "wasxfail", None)
     if isinstance(reason, str):
         report.wasxfail = mask(reason)
@@ -48,20 +50,17 @@ def mask_result(result: dict[str, Any], mask: Callable[[str], str]) -> None:
 
 
 def _masked(value: Any, mask: Callable[[str], str]) -> Any:
+    """Returns the value with each text in it masked. The objects of a traceback are changed in place."""
     if isinstance(value, str):
         return mask(value)
     if isinstance(value, dict):
         return {key: _masked(item, mask) for key, item in value.items()}
     if type(value) in {list, tuple}:
         return type(value)(_masked(item, mask) for item in value)
-    if type(value).__module__.startswith(("_pytest.", "pytest_k8sha.plugin.")) and hasattr(
-        value, "__dict__"
-    ):
-        vars(value).update(
-            {
-                name: _masked(item, mask)
-                for name, item in vars(value).items()
-                if name not in _NOT_TEXT
-            }
-        )
+
+    is_traceback_part = type(value).__module__.startswith(("_pytest.", "pytest_k8sha.plugin."))
+    if is_traceback_part and hasattr(value, "__dict__"):
+        attributes = vars(value)
+        for name in attributes.keys() - _NOT_TEXT:
+            attributes[name] = _masked(attributes[name], mask)
     return value

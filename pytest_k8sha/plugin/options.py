@@ -138,8 +138,8 @@ def add_options(parser: pytest.Parser) -> None:
     add_repeatable(
         "--k8sha-objective",
         "TRIAL: OBJECTIVE",
-        "objective of a trial, such as 'update: error_rate <= 0.1%%' or 'drain within 300s'; may be given several "
-        "times (docs/availability.md lists trials and defaults)",
+        "objective of an experiment, such as 'update: error_rate <= 0.1%%' or 'drain within 300s'; may be given "
+        "several times (docs/availability.md lists experiments and defaults)",
     )
     group.addoption(
         "--k8sha-chaos-control",
@@ -231,7 +231,7 @@ def add_options(parser: pytest.Parser) -> None:
     )
     parser.addini(
         "k8sha_objectives",
-        "objectives of trials, one per line, as --k8sha-objective",
+        "objectives of experiments, one per line, as --k8sha-objective",
         type="linelist",
     )
     parser.addini("k8sha_impact", "as --k8sha-impact", type="string", default="")
@@ -306,120 +306,155 @@ class Options:
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
-        from pytest_k8sha.core.errors import UsageError
         from pytest_k8sha.core.model import Impact
         from pytest_k8sha.suites.availability.control_plane_thresholds import read as read_goals
         from pytest_k8sha.whatif.selection import registries
 
         option = config.option
-        clusters = list(option.k8sha_cluster)
-        fleet = option.k8sha_fleet
-        base = config.invocation_params.dir
-        if not clusters and not fleet:
-            clusters = list(config.getini("k8sha_clusters"))
-            fleet = config.getini("k8sha_fleet")
-            base = config.inipath.parent if config.inipath else base
-
-        if clusters and fleet:
-            problem = "--k8sha-cluster and --k8sha-fleet are mutually exclusive"
-            raise UsageError(problem, value=fleet, remedy="put all clusters into the fleet file")
-
-        # raises before a cluster is touched.
+        clusters, fleet = _clusters_or_fleet(config)
+        # A fixture reads the goals later. An invalid one must end the run before a cluster is touched.
         read_goals(option.k8sha_goal or config.getini("k8sha_goals"))
-        impact = option.k8sha_impact or config.getini("k8sha_impact")
-        out = config.invocation_params.dir / option.k8sha_out if option.k8sha_out else None
-        record = config.invocation_params.dir / option.k8sha_record if option.k8sha_record else None
+
+        start = config.invocation_params.dir
+        out = start / option.k8sha_out if option.k8sha_out else None
+        record = None
+        if option.k8sha_record:
+            record = start / option.k8sha_record
+        elif out:
+            record = out / "record.jsonl"
+
+        impact = _value(config, "k8sha_impact")
         return cls(
-            clusters=tuple(clusters) if clusters or fleet else (DEFAULT_CLUSTER,),
-            fleet=base / fleet if fleet else None,
+            clusters=clusters,
+            fleet=fleet,
             impact=Impact.parse(impact) if impact else None,
-            record=record or (out / "record.jsonl" if out else None),
+            record=record,
             out=out,
-            compare=tuple(config.invocation_params.dir / path for path in option.k8sha_compare),
-            reuse=_choice("k8sha_reuse", option.k8sha_reuse or config.getini("k8sha_reuse"), REUSE)
-            == "auto",
-            keep=_choice("k8sha_keep", option.k8sha_keep or config.getini("k8sha_keep"), KEEP),
+            compare=tuple(start / path for path in option.k8sha_compare),
+            reuse=_choice(config, "k8sha_reuse", REUSE) == "auto",
+            keep=_choice(config, "k8sha_keep", KEEP),
             traceback=option.k8sha_traceback,
-            slo=_number(
-                "k8sha_slo", option.k8sha_slo or config.getini("k8sha_slo") or SLO, 0.01, 60
-            ),
-            quota=_percentages("k8sha_quota", option.k8sha_quota or config.getini("k8sha_quota")),
-            price_file=_file(config, option.k8sha_prices, config.getini("k8sha_prices")),
+            slo=_number(config, "k8sha_slo", default=SLO, least=0.01, most=60),
+            quota=_percentages(config, "k8sha_quota"),
+            price_file=_file(config, "k8sha_prices"),
             chaos_control=option.k8sha_chaos_control,
-            teams=tuple(option.k8sha_team or config.getini("k8sha_teams")),
-            namespaces=tuple(option.k8sha_namespace or config.getini("k8sha_namespaces")),
-            team_labels=_label_keys(option.k8sha_team_label or config.getini("k8sha_team_labels")),
-            flood=int(
-                _number(
-                    "k8sha_flood",
-                    option.k8sha_flood or config.getini("k8sha_flood") or FLOOD,
-                    1,
-                    2000,
-                )
-            ),
-            restore=_file(config, option.k8sha_restore, config.getini("k8sha_restore")),
-            federation=_file(config, option.k8sha_federation, config.getini("k8sha_federation")),
-            monitoring=_file(config, option.k8sha_monitoring, config.getini("k8sha_monitoring")),
-            failover=_file(config, option.k8sha_failover, config.getini("k8sha_failover")),
+            teams=_values(config, "k8sha_team"),
+            namespaces=_values(config, "k8sha_namespace"),
+            team_labels=_label_keys(config),
+            flood=int(_number(config, "k8sha_flood", default=FLOOD, least=1, most=2000)),
+            restore=_file(config, "k8sha_restore"),
+            federation=_file(config, "k8sha_federation"),
+            monitoring=_file(config, "k8sha_monitoring"),
+            failover=_file(config, "k8sha_failover"),
             whatif=whatif_options.read(config),
             check_registry=registries(option.k8sha_check_registry),
         )
 
 
-def _label_keys(keys: list[str]) -> tuple[str, ...]:
+def _value(config: pytest.Config, name: str) -> str:
+    """Returns an option from the command line, else from the ini file."""
+    value: str = config.getoption(name) or config.getini(name)
+    return value
+
+
+def _values(config: pytest.Config, name: str) -> tuple[str, ...]:
+    """Like `_value`, for a repeatable option. Its name in the ini file is the plural."""
+    return tuple(config.getoption(name) or config.getini(f"{name}s"))
+
+
+def _clusters_or_fleet(config: pytest.Config) -> tuple[tuple[str, ...], Path | None]:
+    """Returns the clusters or the fleet file. Either of them on the command line overrides both in the ini file."""
+    from pytest_k8sha.core.errors import UsageError
+
+    clusters = config.option.k8sha_cluster
+    fleet = config.option.k8sha_fleet
+    base = config.invocation_params.dir
+    if not clusters and not fleet:
+        clusters = config.getini("k8sha_clusters")
+        fleet = config.getini("k8sha_fleet")
+        base = _ini_folder(config)
+
+    if clusters and fleet:
+        problem = "--k8sha-cluster and --k8sha-fleet are mutually exclusive"
+        raise UsageError(problem, value=fleet, remedy="put all clusters into the fleet file")
+
+    if fleet:
+        return (), base / fleet
+    return tuple(clusters or [DEFAULT_CLUSTER]), None
+
+
+def _label_keys(config: pytest.Config) -> tuple[str, ...]:
     from pytest_k8sha.core.errors import UsageError
     from pytest_k8sha.core.model import LABEL_KEY
 
+    keys = _values(config, "k8sha_team_label")
     for key in keys:
         if not LABEL_KEY.fullmatch(key):
             remedy = "give a key such as example.com/team"
             raise UsageError("the team label is not a label key", value=key, remedy=remedy)
-    return tuple(keys)
+    return keys
 
 
-def _choice(name: str, value: str, allowed: tuple[str, ...]) -> str:
+def _choice(config: pytest.Config, name: str, allowed: tuple[str, ...]) -> str:
     from pytest_k8sha.core.errors import UsageError
 
+    value = _value(config, name)
     if value not in allowed:
         raise UsageError(f"unknown value of {name}", value=value, allowed=allowed)
     return value
 
 
-def _number(name: str, value: str | float, least: float, most: float) -> float:
+def _number(
+    config: pytest.Config, name: str, *, default: float, least: float, most: float
+) -> float:
+    value = _value(config, name)
+    if not value:
+        return default
+    return _parse_number(name, value, least, most)
+
+
+def _parse_number(name: str, value: str, least: float, most: float) -> float:
     from pytest_k8sha.core.errors import UsageError
 
     try:
         number = float(value)
     except ValueError:
-        number = -1.0
+        number = None
 
-    if not least <= number <= most:
+    if number is None or not least <= number <= most:
         raise UsageError(f"{name} must be a number from {least:g} to {most:g}", value=value)
     return number
 
 
-def _percentages(name: str, value: str) -> tuple[float, float]:
+def _percentages(config: pytest.Config, name: str) -> tuple[float, float]:
     """Parses two ascending percentages."""
     from pytest_k8sha.core.errors import UsageError
 
+    value = _value(config, name)
     if not value:
         return QUOTA
 
-    warn, comma, full = value.partition(",")
+    first, comma, second = value.partition(",")
     if not comma:
         raise UsageError(f"{name} must be two numbers", value=value, allowed=["80,90"])
 
-    thresholds = _number(name, warn.strip(), 1, 100), _number(name, full.strip(), 1, 100)
-    if thresholds[0] > thresholds[1]:
-        raise UsageError(
-            f"{name}: the first number is above the second", value=value, allowed=["80,90"]
-        )
-    return thresholds
+    warn = _parse_number(name, first.strip(), 1, 100)
+    full = _parse_number(name, second.strip(), 1, 100)
+    if warn > full:
+        problem = f"{name}: the first number is above the second"
+        raise UsageError(problem, value=value, allowed=["80,90"])
+    return warn, full
 
 
-def _file(config: pytest.Config, argument: str | None, written: str) -> Path | None:
+def _file(config: pytest.Config, name: str) -> Path | None:
     """Resolves a command-line path against the working directory, or an ini path against the ini file's folder."""
+    argument: str | None = config.getoption(name)
     if argument:
         return config.invocation_params.dir / argument
-    base = config.inipath.parent if config.inipath else config.invocation_params.dir
-    return base / written if written else None
+
+    written: str = config.getini(name)
+    return _ini_folder(config) / written if written else None
+
+
+def _ini_folder(config: pytest.Config) -> Path:
+    return config.inipath.parent if config.inipath else config.invocation_params.dir

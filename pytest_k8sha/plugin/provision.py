@@ -60,30 +60,35 @@ def fleet(session: Session) -> Fleet:
     if session.joined:
         return _join(session, folder)
     if session.role != "worker" and not session.provided:
-        with session.progress.during("creating the clusters of the run"):
-            if session.checks:
-                settled(session, patient=True)  # a check may look at every namespace
-
-            _provide(session, folder)
-            opened = _open(session, folder)
-            for cluster in opened.values():
-                cluster.retries.enabled = cluster.only_read
-
-            _check_reachable(session, opened)
-            _set_up(session, opened)
-            for cluster in opened.values():
-                cluster.retries.enabled = False
-
-        session.provided = True
-        if session.options.filtered:
-            teams.validate(session, opened)
-
-        _limit(session, opened)
-        session.config.hook.pytest_k8sha_fleet(config=session.config, fleet=opened)
-        return opened
+        return _create(session, folder)
 
     opened = _open(session, folder)
-    _limit(session, opened)
+    _limit_impact(session, opened.values())
+    return opened
+
+
+def _create(session: Session, folder: RunFolder) -> Fleet:
+    """Creates and sets up the clusters, and stores the outcome in the run's folder for the workers."""
+    with session.progress.during("creating the clusters of the run"):
+        if session.checks:
+            settled(session, patient=True)  # a check may look at every namespace
+
+        _provide(session, folder)
+        opened = _open(session, folder)
+        for cluster in opened.values():
+            cluster.retries.enabled = cluster.only_read
+
+        _check_reachable(session, opened)
+        _set_up(session, opened)
+        for cluster in opened.values():
+            cluster.retries.enabled = False
+
+    session.provided = True
+    if session.options.filtered:
+        teams.validate(session, opened)
+
+    _limit_impact(session, opened.values())
+    session.config.hook.pytest_k8sha_fleet(config=session.config, fleet=opened)
     return opened
 
 
@@ -93,11 +98,13 @@ def _join(session: Session, folder: RunFolder) -> Fleet:
     with FileLock(folder.path / "fleet.lock", timeout=LOCK_DEADLINE):
         for name in session.names:
             if Readiness.load(folder, name).problem:
-                session.save(Readiness.file(name), asdict(_ready(session, opened, name)))
+                ready = _set_up_cluster(session, opened, name)
+                session.save(Readiness.file(name), asdict(ready))
     return opened
 
 
 def _provide(session: Session, folder: RunFolder) -> None:
+    """Creates, reuses or attaches the clusters, and lists them in the run's folder."""
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
     if session.options.keep != "never":
         _keep(session, provisioner)
@@ -133,19 +140,18 @@ def _keep(session: Session, keeper: ClusterProvisioner) -> None:
 
 def _open(session: Session, folder: RunFolder) -> Fleet:
     opened = Fleet.open(folder, session.registry)
-    limit = session.options.impact
-    for cluster in opened.values():
-        if limit and not cluster.state.made and cluster.ceiling > limit:
-            # On an existing cluster, the impact limit also applies to the set-up.
-            cluster.ceiling = cluster.guard.ceiling = limit
+    # On an existing cluster, the impact limit also applies to the set-up.
+    _limit_impact(session, [cluster for cluster in opened.values() if not cluster.state.made])
     return opened
 
 
-def _limit(session: Session, opened: Fleet) -> None:
+def _limit_impact(session: Session, clusters: Iterable[Cluster]) -> None:
+    """Lowers the impact ceilings to ``--k8sha-impact``."""
     limit = session.options.impact
-    for cluster in opened.values():
+    for cluster in clusters:
         if limit and cluster.ceiling > limit:
-            cluster.ceiling = cluster.guard.ceiling = limit
+            cluster.ceiling = limit
+            cluster.guard.ceiling = limit
 
 
 def _check_reachable(session: Session, opened: Fleet) -> None:
@@ -154,31 +160,38 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
     They share one timeout, which also covers a credential plugin that waits for a login.
     """
     existing = [name for name, cluster in opened.items() if not cluster.state.made]
+    # Reading the capabilities sends the first requests.
     jobs = {name: partial(getattr, opened[name], "capabilities") for name in existing}
-    results = at_once(jobs, REACH)
-    timeout_message = (
-        f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
-    )
-    missing = {
-        name: str(answer) for name, answer in results.items() if isinstance(answer, TransportError)
-    }
-    missing |= {name: timeout_message for name in jobs if name not in results}
+    answers = at_once(jobs, REACH)
+
+    missing = {}
+    for name, answer in answers.items():
+        if isinstance(answer, TransportError):
+            missing[name] = str(answer)
+    for name in existing:
+        if name not in answers:
+            missing[name] = (
+                f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
+            )
+    if not missing:
+        return
+
     for name, problem in missing.items():
         opened.lose(name, problem)
-
-    if missing:
-        entries = {name: entry.as_dict() for name, entry in opened.orders.items()}
-        session.save(session.folder.fleet_file.name, {"clusters": entries})
+    entries = {name: entry.as_dict() for name, entry in opened.orders.items()}
+    session.save(session.folder.fleet_file.name, {"clusters": entries})
 
 
 def _set_up(session: Session, opened: Fleet) -> None:
     """Probes each cluster, applies its manifests and creates its declared tenants. Clusters fail independently."""
 
-    def set_up_cluster(name: str) -> None:
-        session.save(Readiness.file(name), asdict(_ready(session, opened, name)))
+    def set_up_and_save(name: str) -> None:
+        ready = _set_up_cluster(session, opened, name)
+        session.save(Readiness.file(name), asdict(ready))
 
     with ThreadPoolExecutor(max_workers=max(1, len(opened))) as pool:
-        for future in [pool.submit(set_up_cluster, name) for name in opened]:
+        futures = [pool.submit(set_up_and_save, name) for name in opened]
+        for future in futures:
             future.result()
 
     for name, problem in opened.broken.items():
@@ -191,7 +204,8 @@ def _set_up(session: Session, opened: Fleet) -> None:
         session.save(Readiness.file(name), asdict(Readiness(problem=problem, facts=facts)))
 
 
-def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
+def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
+    """Sets up one cluster. An error becomes the problem of its readiness, with the step that failed."""
     cluster = opened[name]
     order = opened.orders[name]
     ready = Readiness(facts=_facts(session, cluster))
@@ -258,22 +272,26 @@ def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:
 
 
 def _facts(session: Session, cluster: Cluster) -> dict[str, Any]:
-    limit = session.options.impact
-    return {
+    """Returns the cluster's line of the record, as far as it is known without a request."""
+    state = cluster.state
+    impact = cluster.ceiling
+    if session.options.impact:
+        impact = min(impact, session.options.impact)
+
+    facts = {
         **_UNKNOWN,
         "name": cluster.name,
-        "provider": cluster.state.provider,
+        "provider": state.provider,
         "ceiling": str(cluster.ceiling),
-        "impact": str(min(cluster.ceiling, limit) if limit else cluster.ceiling),
-        "made": cluster.state.made,
-        "context": cluster.state.context,  # for the commands of a fix
-        **(
-            {"kubeconfig": cluster.state.kubeconfig}
-            if cluster.state.kubeconfig and not cluster.state.made
-            else {}
-        ),
-        **cluster.state.details.get("source_facts", {}),
+        "impact": str(impact),
+        "made": state.made,
+        "context": state.context,  # for the commands of a fix
     }
+    if state.kubeconfig and not state.made:
+        facts["kubeconfig"] = state.kubeconfig
+
+    facts.update(state.details.get("source_facts", {}))
+    return facts
 
 
 def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
@@ -282,38 +300,35 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
 
     Raises `NotEvaluated` if there are none, and `Inconclusive` if the cluster rejects the requests.
     """
-    declared = session.readiness(cluster.name).tenants
-    if declared:
-        return [
-            session.models.describe(cluster, TenantOrder.model_validate(data)) for data in declared
-        ]
+    orders = session.readiness(cluster.name).tenants or _undeclared_tenants(session, cluster)
+    return [session.models.describe(cluster, TenantOrder.model_validate(order)) for order in orders]
 
+
+def _undeclared_tenants(session: Session, cluster: Cluster) -> list[dict[str, Any]]:
+    """Discovers or creates tenants once per run. A file passes them, or the failure, to the other processes."""
     file = f"tenants-{cluster.name}.json"
     path = session.folder.path / file
     with FileLock(path.with_suffix(".lock"), timeout=LOCK_DEADLINE):
         if not path.exists() and session.finds_tenants(cluster):
-            session.save(file, _proposed(session, cluster))
+            session.save(file, _discover_tenants(session, cluster))
         if not path.exists():
             with session.progress.during(f"{cluster.name}: creating two tenants"):
                 session.save(file, _create_default_tenants(session.models, cluster))
         data = json.loads(path.read_text())
 
+    if data["problem"] and data["refused"]:
+        raise NotEvaluated(data["problem"])
     if data["problem"]:
-        raise (NotEvaluated if data["refused"] else Inconclusive)(data["problem"])
-
-    return [
-        session.models.describe(cluster, TenantOrder.model_validate(order))
-        for order in data["tenants"]
-    ]
+        raise Inconclusive(data["problem"])
+    return list(data["tenants"])
 
 
-def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
+def _discover_tenants(session: Session, cluster: Cluster) -> dict[str, Any]:
     from pytest_k8sha.rules.tenancy import unmapped
 
     try:
-        orders, note = unmapped.proposed(
-            cluster, session.readiness(cluster.name).teams.get("platform")
-        )
+        platform = session.readiness(cluster.name).teams.get("platform")
+        orders, note = unmapped.proposed(cluster, platform)
         prepared = [order.model_dump(mode="json") for order in session.models.prepare(orders)]
     except K8shaError as error:
         problem = f"no tenants were found on cluster {cluster.name}: {error}"
@@ -326,28 +341,21 @@ def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
 def _create_default_tenants(models: Models, cluster: Cluster) -> dict[str, Any]:
     orders = []
     try:
+        overlays = []
         # API Priority and Fairness objects are cluster-scoped, so they need the impact ceiling disrupt.
-        fairness_overlays = (
-            [bundled("fixtures", "tenants", "fairness")]
-            if cluster.ceiling >= Impact.DISRUPT
-            else []
-        )
+        if cluster.ceiling >= Impact.DISRUPT:
+            overlays.append(bundled("fixtures", "tenants", "fairness"))
+
         for prefix in ("acme", "globex"):
-            order = models.ordinary(nonce(prefix), fairness_overlays)
+            order = models.ordinary(nonce(prefix), overlays)
             models.create(cluster, order)
             orders.append(order.model_dump(mode="json"))
     except ImpactRefused as error:
-        return {
-            "problem": f"cannot create tenants on cluster {cluster.name}: {error}",
-            "refused": True,
-            "tenants": [],
-        }
+        problem = f"cannot create tenants on cluster {cluster.name}: {error}"
+        return {"problem": problem, "refused": True, "tenants": []}
     except K8shaError as error:
-        return {
-            "problem": f"no tenants on cluster {cluster.name}: {error}",
-            "refused": False,
-            "tenants": [],
-        }
+        problem = f"no tenants on cluster {cluster.name}: {error}"
+        return {"problem": problem, "refused": False, "tenants": []}
 
     return {"problem": "", "refused": False, "tenants": orders}
 
@@ -359,29 +367,34 @@ def dismiss(session: Session, *, failed: bool, patient: bool = True) -> bool:
     Never raises `K8shaError`.
     """
     folder = session.folder
-    keep_clusters = session.options.keep == "always" or (
-        session.options.keep == "failure" and failed
-    )
-    session.staying = keep_clusters
+    keep = session.options.keep
+    session.staying = keep == "always" or (keep == "failure" and failed)
+
     settled(session)
-    remaining = len(session.leftovers)
+    earlier_leftovers = len(session.leftovers)  # they do not count against this teardown
+    terminating = False
     with session.progress.during("deleting the clusters of the run"):
         if failed:
             logs.keep(session)
+        if not session.staying:
+            terminating = _sweep(session, folder, patient=patient)
 
-        terminating = not keep_clusters and _sweep(session, folder, patient=patient)
         _dismiss_clusters(session, folder)
-        if session.kept and not keep_clusters:
-            provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
-            for name in session.kept:
-                try:
-                    provisioner.drop(name)
-                except (K8shaError, OSError) as error:
-                    session.leave(
-                        f"cluster {name}", name, error, commands.command("k8sha down {}", name)
-                    )
+        if session.kept and not session.staying:
+            _delete_kept(session)
 
-    return len(session.leftovers) == remaining and not terminating
+    return len(session.leftovers) == earlier_leftovers and not terminating
+
+
+def _delete_kept(session: Session) -> None:
+    """Deletes the clusters that were created for ``--k8sha-keep``, and are not kept after all."""
+    provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
+    for name in session.kept:
+        try:
+            provisioner.drop(name)
+        except (K8shaError, OSError) as error:
+            remedy = commands.command("k8sha down {}", name)
+            session.leave(f"cluster {name}", name, error, remedy)
 
 
 def _sweep(session: Session, folder: RunFolder, *, patient: bool) -> bool:

@@ -71,29 +71,30 @@ class Results:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Takes what `verdicts` attached to the report, possibly in a worker."""
         self.session.leftovers.extend(getattr(report, "k8sha_teardown", ()))
-        for name, problem in getattr(report, ATTRIBUTE, {}).items():
+        unusable = getattr(report, ATTRIBUTE, {})
+        for name, problem in unusable.items():
             self._unusable(name, problem)
-            if isinstance(report.longrepr, str) and report.outcome == "failed":
-                report.longrepr = Body.plain(report.nodeid, report.longrepr)  # type: ignore[assignment]
 
         data: dict[str, Any] | None = getattr(report, "k8sha", None)
-        if report.failed and not hasattr(report, "wasxfail") and not hasattr(report, ATTRIBUTE):
-            self.other_failures += data is None or data["verdict"] not in {
-                Verdict.FAILED,
-                Verdict.INCONCLUSIVE,
-            }
+        if _is_unrecorded_failure(report, data):
+            self.other_failures += 1
+
+        # xdist carries only the text of a failure.
+        if isinstance(report.longrepr, str) and report.outcome == "failed":
+            if unusable:
+                report.longrepr = Body.plain(report.nodeid, report.longrepr)  # type: ignore[assignment]
+            elif data is not None:
+                report.longrepr = Body.of(data, report.longrepr)  # type: ignore[assignment]
 
         if data is None:
-            self._ran = self._ran or (report.when == "call" and report.outcome != "skipped")
+            if report.when == "call" and report.outcome != "skipped":
+                self._ran = True
             return
 
-        self._ran = (
-            self._ran or data["verdict"] != Verdict.NOT_EVALUATED or data.get("chosen", False)
-        )
-        if isinstance(report.longrepr, str) and report.outcome == "failed":
-            report.longrepr = Body.of(data, report.longrepr)  # type: ignore[assignment]  # xdist carries the text only
-
+        if data["verdict"] != Verdict.NOT_EVALUATED or data.get("chosen"):
+            self._ran = True
         self.add(data)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
@@ -132,9 +133,7 @@ class Results:
         from pytest_k8sha.reports.findings import History
 
         try:
-            earlier = reports.load(
-                file for path in self.session.options.compare for file in files(path)
-            )
+            earlier = reports.load(self._compared_records())
         except K8shaError:  # the report mentions this
             return None
 
@@ -187,30 +186,11 @@ class Results:
 
     def end(self, status: int, *, interrupted: bool) -> None:
         """Writes the last lines and the report. Never raises: write errors are shown in the summary."""
-        if self._record is None and not (self.path and not self.session.dry):
+        wants_record = self.path and not self.session.dry
+        if self._record is None and not wants_record:
             return
 
-        totals: Counter[str] = Counter(result["verdict"] for result in self.results)
-        for name, facts in self.unusable.items():
-            self._write("cluster", {"name": name, **facts})
-
-        for item in self.session.leftovers:
-            self._write("teardown", item)
-
-        for text in self.session.notes:
-            self._write("note", {"text": text})
-
-        if not self.problem:  # a record with a missing line must not look complete
-            outcome = {
-                "exitstatus": status,
-                "totals": dict(totals),
-                "duration": round(self._clock.spent, 3),
-            }
-            self._write(
-                "run.end",
-                {**outcome, "interrupted": interrupted, "other_failures": self.other_failures},
-            )
-
+        self._write_last_lines(status, interrupted=interrupted)
         record = self._record
         self._record = None
         if record is None:
@@ -220,46 +200,80 @@ class Results:
         if not self.path or self.session.config.pluginmanager.is_blocked(REPORT):
             return
 
-        out = self.session.options.out
         try:
-            from pytest_k8sha import reports
-
-            self.model = reports.load([record.path])
-            if out:
-                with self.session.progress.during("writing the report"):
-                    earlier = [
-                        file for path in self.session.options.compare for file in files(path)
-                    ]
-                    self.report = reports.make(
-                        [record.path], out, model=self.model, earlier=earlier
-                    )
+            self._write_report(record.path)
         except Exception as error:  # noqa: BLE001 - a report error must not change the verdicts
-            self.problem = f"the report could not be generated: {error}; {self.problem or 'the record is complete'}"
+            state = self.problem or "the record is complete"
+            self.problem = f"the report could not be generated: {error}; {state}"
+
+    def _write_last_lines(self, status: int, *, interrupted: bool) -> None:
+        for name, facts in self.unusable.items():
+            self._write("cluster", {"name": name, **facts})
+        for item in self.session.leftovers:
+            self._write("teardown", item)
+        for text in self.session.notes:
+            self._write("note", {"text": text})
+
+        if self.problem:  # a record with a missing line must not look complete
+            return
+
+        totals = Counter(result["verdict"] for result in self.results)
+        end = {
+            "exitstatus": status,
+            "totals": dict(totals),
+            "duration": round(self._clock.spent, 3),
+            "interrupted": interrupted,
+            "other_failures": self.other_failures,
+        }
+        self._write("run.end", end)
+
+    def _write_report(self, record: Path) -> None:
+        """Reads the record for the terminal summary, and writes the HTML report if the run has an output folder."""
+        from pytest_k8sha import reports
+
+        self.model = reports.load([record])
+        out = self.session.options.out
+        if out:
+            with self.session.progress.during("writing the report"):
+                earlier = self._compared_records()
+                self.report = reports.make([record], out, model=self.model, earlier=earlier)
+
+    def _compared_records(self) -> list[Path]:
+        records = []
+        for path in self.session.options.compare:
+            records += files(path)
+        return records
 
     def _open(self) -> Record | None:
-        if self._record is None and not self.problem:
-            session = self.session
-            config = self.session.config
-            self._clock = clock.Deadline(0)
-            try:
-                path = self.path or session.folder.path / "record.jsonl"
-                self._record = Record(path, session.folder.run)
-                start = {
-                    "tool_version": __version__,
-                    "python": platform.python_version(),
-                    "argv": [str(argument) for argument in config.invocation_params.args],
-                    "shard": "",
-                    "clusters": session.names,
-                    "namespaces": list(session.options.namespaces),
-                    **({"teams": list(session.options.teams)} if session.options.teams else {}),
-                    "salt": salt(),
-                }
-                self._record.append("run.start", start)
-            except Busy as error:
-                raise pytest.UsageError(str(error)) from error
-            except K8shaError as error:
-                self._report_write_error(error)
+        """Returns the record, which is opened on first use. None if that failed."""
+        if self._record is not None or self.problem:
+            return self._record
+
+        self._clock = clock.Deadline(0)
+        try:
+            path = self.path or self.session.folder.path / "record.jsonl"
+            self._record = Record(path, self.session.folder.run)
+            self._record.append("run.start", self._first_line())
+        except Busy as error:
+            raise pytest.UsageError(str(error)) from error
+        except K8shaError as error:
+            self._report_write_error(error)
         return self._record
+
+    def _first_line(self) -> dict[str, Any]:
+        session = self.session
+        start = {
+            "tool_version": __version__,
+            "python": platform.python_version(),
+            "argv": [str(argument) for argument in session.config.invocation_params.args],
+            "shard": "",
+            "clusters": session.names,
+            "namespaces": list(session.options.namespaces),
+        }
+        if session.options.teams:
+            start["teams"] = list(session.options.teams)
+        start["salt"] = salt()
+        return start
 
     def _describe(self, name: str) -> None:
         """Writes the record line of a cluster once, before its first result."""
@@ -286,6 +300,13 @@ class Results:
         if not self.problem:
             self.problem = f"the record is incomplete: {error}"
             self.session.progress.warn(self.problem)
+
+
+def _is_unrecorded_failure(report: pytest.TestReport, result: Mapping[str, Any] | None) -> bool:
+    """Returns whether pytest counts a failure that the record shows neither as a result nor as an unusable cluster."""
+    if not report.failed or hasattr(report, "wasxfail") or hasattr(report, ATTRIBUTE):
+        return False
+    return result is None or result["verdict"] not in {Verdict.FAILED, Verdict.INCONCLUSIVE}
 
 
 def _total_key(result: Mapping[str, Any]) -> tuple[str, str, str]:

@@ -154,13 +154,7 @@ class ClusterInTest:
     def ready_namespaces(self) -> list[str]:
         """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
         namespaces = [*self._namespaces(), *self.fixture_namespaces]
-        self._report(
-            await_ready(
-                self.cluster,
-                filter(is_workload, self.cluster.applied_objects.take(namespaces)),
-                START,
-            )
-        )
+        self._await_workloads(namespaces)
         return namespaces
 
     def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]:
@@ -215,50 +209,66 @@ class ClusterInTest:
         dependencies.record_edges(self.session, self.cluster, [*declared, *edges])
 
     def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
+        """Implements `Cluster.check`: runs bundled checks once the workloads that the test applied are ready."""
         from pytest_k8sha.plugin import inline_checks
 
         checks = [inline_checks.find(check_id) for check_id in ids]
         for check in checks:
             self._permit(check.spec.id, check.spec.impact)
 
-        namespaces = [namespace] if namespace else self._namespaces() or [self.cluster.namespace]
-        foreign = [
-            name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)
-        ]
         disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
-        if foreign and disrupts:
-            problem = (
-                "the check would disrupt every workload of a namespace that this run did not create"
-            )
-            raise UsageError(
-                problem, value=foreign[0], remedy="pass namespace=… if that is intended"
-            )
+        if namespace:
+            namespaces = [namespace]
+        else:
+            namespaces = self._namespaces() or [self.cluster.namespace]
+            if disrupts:
+                self._require_own(namespaces)
 
         objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
-        not_ready = await_ready(
-            self.cluster, filter(is_workload, objects), START if disrupts else CHECK_START
-        )
+        timeout = START if disrupts else CHECK_START
+        not_ready = await_ready(self.cluster, filter(is_workload, objects), timeout)
         if objects and set(ids) & set(DATABASE_CHECKS):
-            # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
-            custom = list(filter(is_custom, objects))
-            timeout = (
-                START if custom or any(obj["kind"] == "Job" for obj in objects) else DATABASE_START
-            )
-            inline_checks.await_databases(
-                self.session, self.cluster, namespaces, self._request, timeout
-            )
-            not_ready += await_ready(self.cluster, custom, START)
+            not_ready += self._await_databases(objects, namespaces)
 
         preface = self._report(not_ready)
         inline_checks.run(
             checks, self.session, self.cluster, namespaces, self._request, optional, preface=preface
         )
 
+    def _require_own(self, namespaces: list[str]) -> None:
+        """Raises `UsageError` for a namespace that this run did not create."""
+        for name in namespaces:
+            if not self.cluster.guard.owns(name):
+                raise UsageError(
+                    "the check would disrupt every workload of a namespace that this run did not create",
+                    value=name,
+                    remedy="pass namespace=… if that is intended",
+                )
+
+    def _await_databases(self, objects: list[Any], namespaces: list[str]) -> list[dict[str, str]]:
+        """Waits until the applied databases replicate. Returns the custom resources that did not become ready."""
+        from pytest_k8sha.plugin import inline_checks
+
+        # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
+        custom = [obj for obj in objects if is_custom(obj)]
+        has_job = any(obj["kind"] == "Job" for obj in objects)
+        timeout = START if custom or has_job else DATABASE_START
+
+        inline_checks.await_databases(
+            self.session, self.cluster, namespaces, self._request, timeout
+        )
+        return await_ready(self.cluster, custom, START)
+
     def await_applied(self) -> str:
         """Waits for the workloads that the test has applied. Returns a line for each that did not become ready. That is
         no error, since a test may apply a broken workload on purpose."""
-        objects = self.cluster.applied_objects.take(self._namespaces() if self.item() else ())
-        return self._report(await_ready(self.cluster, filter(is_workload, objects), START))
+        namespaces = self._namespaces() if self.item() else []
+        return self._await_workloads(namespaces)
+
+    def _await_workloads(self, namespaces: list[str]) -> str:
+        objects = self.cluster.applied_objects.take(namespaces)
+        not_ready = await_ready(self.cluster, filter(is_workload, objects), START)
+        return self._report(not_ready)
 
     def _report(self, not_ready: list[dict[str, str]]) -> str:
         text = "\n".join(
@@ -271,6 +281,7 @@ class ClusterInTest:
         return text
 
     def _permit(self, action: str, impact: Impact) -> None:
+        """Raises if an action exceeds the cluster's impact ceiling, or would disrupt the tests of other workers."""
         cluster = self.cluster
         if impact > cluster.ceiling:
             raise ImpactRefused(
@@ -278,13 +289,10 @@ class ClusterInTest:
                 remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
             )
 
-        if (
-            impact is Impact.DISRUPT
-            and self.session.role == "worker"
-            and needs_of(self._request.node).impact != impact
-        ):
-            problem = f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}"
-            remedy = (
-                '@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster'
+        if impact is not Impact.DISRUPT or self.session.role != "worker":
+            return
+        if needs_of(self._request.node).impact is not Impact.DISRUPT:
+            raise UsageError(
+                f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}",
+                remedy='@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster',
             )
-            raise UsageError(problem, remedy=remedy)

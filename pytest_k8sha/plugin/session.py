@@ -152,11 +152,19 @@ class Session:
 
     def validate(self) -> None:
         """Validates all user input. Raises `UsageError` with the errors of all files at once."""
-        from pytest_k8sha.clusters.kube import kubeconfig, manifests
-        from pytest_k8sha.core.safety import hash_chain
-
         problems: list[FileProblem] = []
-        unknown: list[UsageError] = []
+        self._validate_clusters(problems)
+        self._validate_plans(problems)
+        if problems:
+            raise FileProblems(dict.fromkeys(problems))
+
+        self._validate_records()
+
+    def _validate_clusters(self, problems: list[FileProblem]) -> None:
+        """Reads the files that each cluster names, and adds their errors to ``problems``."""
+        from pytest_k8sha.clusters.kube import kubeconfig, manifests
+
+        unknown_contexts: list[UsageError] = []
         for name, order in self.spec.clusters.items():
             with _collected(problems):
                 manifests.load(order.apply, {PROBE_IMAGE: ""})
@@ -169,13 +177,8 @@ class Session:
 
             restore_plan = order.restore or self.options.restore
             if restore_plan:
-                from pytest_k8sha.disaster_recovery.backup import plan
-                from pytest_k8sha.disaster_recovery.continuity import bia
-
                 with _collected(problems):
-                    impact = plan.load(restore_plan).bia
-                    if impact:
-                        bia.load(impact)
+                    _validate_restore_plan(restore_plan)
 
             if order.provider == "context":
                 # The provider detects this too, but by then other clusters would be starting.
@@ -184,17 +187,20 @@ class Session:
                     with _collected(problems):
                         kubeconfig.load(options.kubeconfig, order.argument)
                 except UsageError as error:
-                    unknown.append(error)
+                    unknown_contexts.append(error)
 
-        if unknown and len(unknown) == len(self.spec.clusters):
-            raise unknown[0]  # otherwise the other clusters run, and tests report the error
+        # If any cluster is left, it is checked, and the tests of the others report their error.
+        if unknown_contexts and len(unknown_contexts) == len(self.spec.clusters):
+            raise unknown_contexts[0]
 
-        for read in (
-            lambda: self.options.prices,
-            lambda: self.options.federation and self.federation,
-        ):
+    def _validate_plans(self, problems: list[FileProblem]) -> None:
+        """Reads the files that concern the whole fleet, and adds their errors to ``problems``."""
+        with _collected(problems):
+            self.options.prices  # noqa: B018 - reads the file
+
+        if self.options.federation:
             with _collected(problems):
-                read()
+                self.federation  # noqa: B018 - reads the file
 
         if self.options.monitoring:
             from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
@@ -205,21 +211,23 @@ class Session:
         if self.failover_plan:
             from pytest_k8sha.disaster_recovery.failover.plan import load
 
+            # A single cluster cannot fail over; the plan may be meant for other runs.
+            clusters = self.spec.clusters if len(self.spec.clusters) > 1 else None
             with _collected(problems):
-                # A single cluster cannot fail over; the plan may be meant for other runs.
-                load(
-                    self.failover_plan, self.spec.clusters if len(self.spec.clusters) > 1 else None
-                )
-        if problems:
-            raise FileProblems(dict.fromkeys(problems))
+                load(self.failover_plan, clusters)
+
+    def _validate_records(self) -> None:
+        """Raises `UsageError` if a record to compare with is missing, or this run's record cannot be written."""
+        from pytest_k8sha.core.safety import hash_chain
 
         for path in self.options.compare:
             hash_chain.files(path)
 
         out = self.options.out
-        record = self.options.record
         if out and out.exists() and not out.is_dir():
             raise UsageError("--k8sha-out is not a folder", value=str(out))
+
+        record = self.options.record
         if record and record.exists() and self.role != "worker":
             hash_chain.refuse_busy(record)
             existing = hash_chain.read(record)
@@ -340,18 +348,29 @@ class Session:
         return self.checks and (cluster.only_read or cluster.state.provider == "twin")
 
     def unpromised(self, name: str, requirements: Iterable[str]) -> list[str]:
-        """Describes each requirement that the tenants' models do not promise. Empty if the tenants are newly
-        created."""
-        orders = self.readiness(name).tenants
-        if not orders and self.finds_tenants(cluster := self.cluster(name)):
-            orders = [tenant.order.model_dump() for tenant in self.tenants(cluster) if tenant.order]
-        orders = orders or [self._default_tenant]
-        return [
-            f"tenant {order['name']} is not promised {requirement} (model {order['model']})"
-            for requirement in requirements
-            for order in orders
-            if requirement not in order["promises"]
-        ]
+        """Describes each requirement that the model of one of the cluster's tenants does not promise."""
+        orders = self._tenant_orders(name)
+        lines = []
+        for requirement in requirements:
+            for order in orders:
+                if requirement not in order["promises"]:
+                    lines.append(
+                        f"tenant {order['name']} is not promised {requirement} (model {order['model']})"
+                    )
+        return lines
+
+    def _tenant_orders(self, name: str) -> list[dict[str, Any]]:
+        """Returns the declared tenants, else the discovered ones, else one like those that would be created."""
+        declared = self.readiness(name).tenants
+        if declared:
+            return declared
+
+        cluster = self.cluster(name)
+        if self.finds_tenants(cluster):
+            found = [tenant.order.model_dump() for tenant in self.tenants(cluster) if tenant.order]
+            if found:
+                return found
+        return [self._default_tenant]
 
     @cached_property
     def _default_tenant(self) -> dict[str, Any]:
@@ -404,3 +423,12 @@ def _collected(problems: list[FileProblem]) -> Iterator[None]:
         yield
     except FileProblems as error:
         problems += error.problems
+
+
+def _validate_restore_plan(path: Path) -> None:
+    from pytest_k8sha.disaster_recovery.backup import plan
+    from pytest_k8sha.disaster_recovery.continuity import bia
+
+    impact_analysis = plan.load(path).bia
+    if impact_analysis:
+        bia.load(impact_analysis)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
-from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -40,30 +39,38 @@ def discover(
     from pytest_k8sha.reports.owners import APPLIED_FACT, PROBLEM_FACT, TEAMS_FACT
     from pytest_k8sha.rules.tenancy import platform_evidence, team_labels
 
-    tenants = {
-        name: tenant["name"]
-        for tenant in ready.tenants
-        for name in tenant["namespaces"] or [tenant["name"]]
-    }
+    tenants = {}
+    for tenant in ready.tenants:
+        for namespace in tenant["namespaces"] or [tenant["name"]]:
+            tenants[namespace] = tenant["name"]
+
+    keys = session.options.team_labels
     try:
-        namespaces, keys = cluster.snapshot.current("v1", "Namespace"), session.options.team_labels
+        namespaces = cluster.snapshot.current("v1", "Namespace")
         platform = platform_evidence.platform_of(cluster, keys)
         teams = team_labels.assign(namespaces, tenants, keys, _platform_matcher(orders), platform)
-        created = (
-            space["metadata"]
-            for space in namespaces
-            if LABEL_RUN in (space["metadata"].get("labels") or ())
-        )
-        applied = sorted(
-            meta["name"] for meta in created if teams.namespaces[meta["name"]] == PLATFORM
-        )
+        applied = _applied_platform_namespaces(namespaces, teams)
         if applied:
             ready.facts[APPLIED_FACT] = applied
     except K8shaError as error:
         ready.facts[PROBLEM_FACT] = str(error)
-        teams = team_labels.assign([], tenants, session.options.team_labels)
+        teams = team_labels.assign([], tenants, keys)
 
-    ready.facts[TEAMS_FACT], ready.teams = teams.namespaces, asdict(teams)
+    ready.facts[TEAMS_FACT] = teams.namespaces
+    ready.teams = asdict(teams)
+
+
+def _applied_platform_namespaces(
+    namespaces: Iterable[Mapping[str, Any]], teams: Teams
+) -> list[str]:
+    """Returns the platform's namespaces in which a run applied the user's manifests."""
+    names = []
+    for namespace in namespaces:
+        metadata = namespace["metadata"]
+        is_created = LABEL_RUN in (metadata.get("labels") or ())
+        if is_created and teams.namespaces[metadata["name"]] == PLATFORM:
+            names.append(metadata["name"])
+    return sorted(names)
 
 
 def _platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
@@ -76,31 +83,43 @@ def _platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
 
 def validate(session: Session, fleet: Fleet) -> None:
     """Ends the run before its first check if no cluster has a selected team or namespace."""
-    from pytest_k8sha.reports import owners, teams
+    from pytest_k8sha.reports import teams
     from pytest_k8sha.reports.model import Selection
-    from pytest_k8sha.rules.tenancy.team_labels import Teams
+    from pytest_k8sha.reports.owners import Owners
 
-    facts = {name: Readiness.load(session.folder, name).facts for name in session.names}
-    clusters = [owners.Owners.of(of_cluster) for of_cluster in facts.values()]
-    if not all(cluster.complete for cluster in clusters):
+    clusters = [Owners.of(Readiness.load(session.folder, name).facts) for name in session.names]
+    if not all(owners.complete for owners in clusters):
         return  # the results say what could not be read
 
-    names = {PLATFORM, *(team for cluster in clusters for team in cluster.names)}
-    if not names.issuperset(session.options.teams):
+    known_teams = {PLATFORM}
+    known_namespaces: set[str] = set()
+    for owners in clusters:
+        known_teams.update(owners.names)
+        known_namespaces.update(owners.teams)
+
+    # A team may own only workloads in the namespaces of others. Those are listed only if it is needed.
+    if not known_teams.issuperset(session.options.teams):
         try:
-            for name, cluster in fleet.items():
-                labels = Teams(**Readiness.load(session.folder, name).teams)
-                names.update(team for _, team in _labelled_workloads(labels, cluster))
+            known_teams |= _teams_of_workloads(session, fleet)
         except K8shaError:
             return
 
-    selection = Selection.of(
-        session.options.teams, session.options.namespaces if session.checks else ()
-    )
+    namespaces = session.options.namespaces if session.checks else ()
+    selection = Selection.of(session.options.teams, namespaces)
     try:
-        teams.require(selection, names, {name for cluster in clusters for name in cluster.teams})
+        teams.require(selection, known_teams, known_namespaces)
     except UsageError as error:
         pytest.exit(str(error), returncode=pytest.ExitCode.USAGE_ERROR)
+
+
+def _teams_of_workloads(session: Session, fleet: Fleet) -> set[str]:
+    from pytest_k8sha.rules.tenancy.team_labels import Teams
+
+    names: set[str] = set()
+    for name, cluster in fleet.items():
+        teams = Teams(**Readiness.load(session.folder, name).teams)
+        names.update(team for _, team in _labelled_workloads(teams, cluster))
+    return names
 
 
 def _teams(session: Session, cluster: Cluster) -> Teams:
@@ -166,25 +185,41 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
         teams = _teams(session, cluster)
     except K8shaError:
         return
+    if not teams.keys:
+        return
 
-    @cache
-    def labelled(kind: str) -> dict[str, str]:
-        objects = (
-            cluster.snapshot.cached(_API_VERSIONS[kind], kind) if kind in _API_VERSIONS else None
-        )
-        if not objects:
-            return {}
-
-        metas = ((obj["metadata"], teams.of_object(obj)) for obj in objects)
-        return cluster.snapshot.derived(
-            (__name__, kind),
-            lambda: {f"{meta['namespace']}/{meta['name']}": team for meta, team in metas if team},
-        )
-
-    for finding in findings if teams.keys else ():
+    by_kind: dict[str, dict[str, str]] = {}
+    for finding in findings:
         ref = recorded_object(finding)
-        if ref and (team := labelled(ref.kind).get(f"{ref.namespace}/{ref.name}")):
+        if not ref:
+            continue
+
+        if ref.kind not in by_kind:
+            by_kind[ref.kind] = _labelled_objects(cluster, teams, ref.kind)
+        team = by_kind[ref.kind].get(f"{ref.namespace}/{ref.name}")
+        if team:
             finding.setdefault("team", team)
+
+
+def _labelled_objects(cluster: Cluster, teams: Teams, kind: str) -> dict[str, str]:
+    """Maps ``NAMESPACE/NAME`` to the team, for each cached object of a kind that has its own team label."""
+    if kind not in _API_VERSIONS:
+        return {}
+
+    objects = cluster.snapshot.cached(_API_VERSIONS[kind], kind)
+    if not objects:
+        return {}
+
+    def index() -> dict[str, str]:
+        labelled = {}
+        for obj in objects:
+            team = teams.of_object(obj)
+            if team:
+                metadata = obj["metadata"]
+                labelled[f"{metadata['namespace']}/{metadata['name']}"] = team
+        return labelled
+
+    return cluster.snapshot.derived((__name__, kind), index)
 
 
 def narrow(session: Session, data: dict[str, Any]) -> None:
@@ -194,36 +229,36 @@ def narrow(session: Session, data: dict[str, Any]) -> None:
     from pytest_k8sha.reports.model import Selection
     from pytest_k8sha.reports.team_scope import Scope
 
+    whole = recorded_result(data, "", "")
     cluster = data["cluster"]
-    before = recorded_result(data, "", "")
     names = [cluster] if cluster else session.names
-    of_cluster = owners.by_cluster(
-        {name: Readiness.load(session.folder, name).facts for name in names}
-    )[cluster]
+    facts = {name: Readiness.load(session.folder, name).facts for name in names}
+    cluster_owners = owners.by_cluster(facts)[cluster]
+
     selection = Selection.of(session.options.teams, session.options.namespaces)
-    result = Scope(
-        selection, of_cluster, set(map(owners.namespace_of, before.findings)) - {""}
-    ).narrow(before)
-    measures = {measure.name for measure in result.measures}
-    data |= {
-        "verdict": str(result.verdict),
-        "reason": result.reason,
-        "findings": [finding.as_dict() for finding in result.findings],
-        "subjects": result.subjects,
-        "measures": {
-            name: measure for name, measure in data["measures"].items() if name in measures
-        },
-        "left_out": result.left_out,
-    }
+    namespaces = {owners.namespace_of(finding) for finding in whole.findings} - {""}
+    result = Scope(selection, cluster_owners, namespaces).narrow(whole)
+
+    kept = {measure.name for measure in result.measures}
+    data["verdict"] = str(result.verdict)
+    data["reason"] = result.reason
+    data["findings"] = [finding.as_dict() for finding in result.findings]
+    data["subjects"] = result.subjects
+    data["measures"] = {name: value for name, value in data["measures"].items() if name in kept}
+    data["left_out"] = result.left_out
+
+    # A record has these fields only if they are not empty.
     optional = {
         "tables": result.tables,
         "timelines": list(result.timelines),
         "diagnostics": result.diagnostics,
         "reason_code": result.reason_code and str(result.reason_code),
     }
-    for key in (*optional, "unfinished"):
+    for key, value in optional.items():
         data.pop(key, None)
+        if value:
+            data[key] = value
 
-    data |= {key: value for key, value in optional.items() if value}
+    data.pop("unfinished", None)
     if result.unfinished is not None:
         data["unfinished"] = result.unfinished

@@ -130,18 +130,7 @@ class Terminal:
         """Shows the totals by cluster and suite, for a run without a record to take the problems from."""
         from pytest_k8sha.reports.screen import cut
 
-        rows: dict[tuple[str, str], Counter[str]] = {}
-        for (cluster, suite, verdict), count in sorted(self.results.shown_totals.items()):
-            rows.setdefault((cluster, suite), Counter())[verdict] += count
-
-        if len(rows) > TABLE_ROWS:
-            rows = {
-                (f"{len({cluster for cluster, _ in rows})} clusters", "all suites"): sum(
-                    rows.values(), Counter()
-                )
-            }
-
-        for (cluster, suite), counts in rows.items():
+        for (cluster, suite), counts in self._rows().items():
             tr.write(f"{cluster or '(no specific cluster)':<12} {suite:<14}")
             for verdict in Verdict:
                 if counts[verdict]:
@@ -152,18 +141,35 @@ class Terminal:
             f"{name:<12} cannot be used; tests that did not run because of it: {facts['unjudged']}"
             for name, facts in self.results.unusable.items()
         ]
+        _write_first(tr, unusable, red=True)
+
         leftovers = []
         for item in self.session.leftovers:
             where = f" on {item['cluster']}" if item["cluster"] else ""
-            leftovers.append(
-                cut(
-                    f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}",
-                    3,
-                )
+            line = (
+                f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}"
             )
+            leftovers.append(cut(line, 3))
+        _write_first(tr, leftovers, yellow=True)
 
-        for lines, colour in ((unusable, "red"), (leftovers, "yellow")):
-            for line in lines[:WORST] + (
-                [f"and {len(lines) - WORST} more"] if lines[WORST:] else []
-            ):
-                tr.write_line(line, **{colour: True})
+    def _rows(self) -> dict[tuple[str, str], Counter[str]]:
+        """Counts the verdicts by cluster and suite. Too many rows are summed up in one."""
+        rows: dict[tuple[str, str], Counter[str]] = {}
+        total: Counter[str] = Counter()
+        for (cluster, suite, verdict), count in sorted(self.results.shown_totals.items()):
+            rows.setdefault((cluster, suite), Counter())[verdict] += count
+            total[verdict] += count
+
+        if len(rows) <= TABLE_ROWS:
+            return rows
+
+        clusters = {cluster for cluster, _ in rows}
+        return {(f"{len(clusters)} clusters", "all suites"): total}
+
+
+def _write_first(tr: Any, lines: list[str], **markup: bool) -> None:
+    """Writes the first lines, and the number of the others."""
+    for line in lines[:WORST]:
+        tr.write_line(line, **markup)
+    if len(lines) > WORST:
+        tr.write_line(f"and {len(lines) - WORST} more", **markup)

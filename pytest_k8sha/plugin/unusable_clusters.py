@@ -94,5 +94,13 @@ def _needed_by_all(case: Case) -> bool:
 
 
 def _count(case: Case, name: str) -> int:
-    cases = [other for other in map(case_of, case.item.session.items) if other is not None]
-    return sum(other.cluster == name for other in cases) or sum(other.everywhere for other in cases)
+    """Returns the number of tests for this cluster or, if it has none, of tests for the whole fleet."""
+    on_cluster = 0
+    on_fleet = 0
+    for item in case.item.session.items:
+        other = case_of(item)
+        if other and other.cluster == name:
+            on_cluster += 1
+        elif other and other.everywhere:
+            on_fleet += 1
+    return on_cluster or on_fleet

@@ -63,7 +63,7 @@ class Worker:
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         from pytest_k8sha.core import files
         from pytest_k8sha.plugin.item_state import case_of
-        from pytest_k8sha.plugin.verdicts import unfit_for
+        from pytest_k8sha.plugin.requirements import unfit_for
 
         cases = [case for case in map(case_of, session.items) if case is not None]
         rendezvous = self.session.config.workerinput.get(INPUT)  # type: ignore[attr-defined]
@@ -72,14 +72,15 @@ class Worker:
 
         folder = Path(rendezvous)
         folder.mkdir(mode=0o700, exist_ok=True)
-        described = {
-            case.item.nodeid: {
-                "clusters": bool(case.cluster or case.everywhere)
-                and not unfit_for(self.session, case.needs),
+
+        described = {}
+        for case in cases:
+            uses_clusters = bool(case.cluster or case.everywhere)
+            described[case.item.nodeid] = {
+                "clusters": uses_clusters and not unfit_for(self.session, case.needs),
+                # For the record, if the worker crashes during this test.
                 "result": {**case.describe(), "judged": case.judged},
             }
-            for case in cases
-        }
         files.write(folder / "cases.json", json.dumps(described))
 
     @pytest.hookimpl(trylast=True)

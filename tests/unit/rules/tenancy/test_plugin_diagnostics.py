@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.plugin.verdicts import Verdicts
+from pytest_k8sha.plugin.pytest_reports import report_teardown
 from pytest_k8sha.rules.tenancy import object_summary
 from pytest_k8sha.rules.tenancy.diagnostics import LIMIT, Diagnosis, collect
 
@@ -71,7 +71,7 @@ def test_a_teardown_tells_no_secret() -> None:
     report: Any = SimpleNamespace(outcome="failed")
     case: Any = SimpleNamespace(judged=True, item=SimpleNamespace(nodeid="t"), cluster="east")
     call: Any = SimpleNamespace(excinfo=SimpleNamespace(value=ValueError("pet-7f3a")))
-    Verdicts(session)._forgive(case, call, report)
+    report_teardown(session, case, call, report)
     assert [item["problem"] for item in report.k8sha_teardown] == [
         "ValueError: [redacted]",
         "[redacted]",
