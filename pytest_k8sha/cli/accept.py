@@ -85,22 +85,22 @@ def accept(
             "--lint excludes --team, and --all-namespaces excludes --team and --namespace"
         )
 
-    model = (
-        _linted(manifests, namespace)
-        if manifests
-        else teams.select(load(files(record)), team, namespace)
-    )
+    if manifests:
+        model = _linted(manifests, namespace)
+    else:
+        model = teams.select(load(files(record)), team, namespace)
     damaged_records.warn(model.digests)
-    existing = (
-        options.read_exceptions(exceptions) if exceptions is None or exceptions.exists() else None
-    )
+
+    # The file of --exceptions is created below if it does not exist.
+    is_new_file = exceptions is not None and not exceptions.exists()
+    existing = None if is_new_file else options.read_exceptions(exceptions)
     if existing:
-        apply(model, for_manifests(existing[1]) if manifests else existing[1])
+        _, existing_rules = existing
+        apply(model, for_manifests(existing_rules) if manifests else existing_rules)
+
     if not findings:
-        _list(
-            [o for o in (*offenders(model), *all_inconclusive_subjects(model)) if not o.accepted],
-            as_json=as_json,
-        )
+        candidates = [*offenders(model), *all_inconclusive_subjects(model)]
+        _list([finding for finding in candidates if not finding.accepted], as_json=as_json)
         return
 
     terms: dict[str, Any] = {
@@ -193,25 +193,28 @@ def _for_problems(
             continue  # a filtered report also has the problems of the whole cluster
 
         _require_subjects(reference, problem.findings)
-        # teams can share a namespace.
-        is_namespace = is_cause and problem.namespace and not selection.teams
-        scope = ("namespace", problem.namespace) if is_namespace else ("object", problem.object)
-        scope = ("namespace", "*") if is_cause and all_namespaces else scope
+        if is_cause and all_namespaces:
+            scope = ("namespace", "*")
+        elif is_cause and problem.namespace and not selection.teams:  # teams can share a namespace
+            scope = ("namespace", problem.namespace)
+        else:
+            scope = ("object", problem.object)
         groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
 
     if not groups:
         where = f" in {selection}" if selection else ""
-        raise unknown(
-            reference, everything, kind=f"the record has no such finding or problem{where}"
-        )
+        kind = f"the record has no such finding or problem{where}"
+        raise unknown(reference, everything, kind=kind)
 
-    groups = {
-        key: group for key, group in groups.items() if not all(p.accepted for p in group)
-    } or groups
-    return [
-        rule_for_problems(group, **{key: value}, **terms)
-        for (*_, key, value), group in groups.items()
-    ]
+    open_groups = {}
+    for key, group in groups.items():
+        if not all(problem.accepted for problem in group):
+            open_groups[key] = group
+
+    rules = []
+    for (_, _, field, value), group in (open_groups or groups).items():
+        rules.append(rule_for_problems(group, **{field: value}, **terms))
+    return rules
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:

@@ -12,7 +12,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.app import NOTHING_EVALUATED
 from pytest_k8sha.core import clock, files
-from pytest_k8sha.core.errors import write_errors
+from pytest_k8sha.core.errors import FileProblem, write_errors
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -98,42 +98,48 @@ def check(
     from pytest_k8sha.reports.labels import plural
 
     opened, history, day = _load(paths, records, today)
-    fixed = []
+    fixed: list[FileProblem] = []
     if fix:
-        fixed = [
-            change
-            for entry in opened.trackings
-            for change in metrics.correct(entry.document, entry.content)
-        ]
+        for tracking in opened.trackings:
+            fixed += metrics.correct(tracking.document, tracking.content)
         opened = files.load(paths or [Path()])
 
     findings = review.contradictions(opened, day, history.drills)
     notes = review.unknown_recoveries(opened)
-    (findings if records else notes).extend(review.unproved(opened, history))
+    unproved = review.unproved(opened, history)
+    if records:
+        findings += unproved
+    else:  # no record could confirm them
+        notes += unproved
+
     is_empty = not (findings or opened.incidents or any(opened.counts.values()))
     if as_json:
-        groups = {"findings": findings, "notes": notes, "fixed": fixed}
         console.dump(
-            {name: [asdict(problem) for problem in problems] for name, problems in groups.items()}
+            {
+                "findings": [asdict(finding) for finding in findings],
+                "notes": [asdict(note) for note in notes],
+                "fixed": [asdict(change) for change in fixed],
+            }
         )
     else:
-        for line in (
-            *(f"fixed: {change}" for change in fixed),
-            *findings,
-            *(f"note: {note}" for note in notes),
-        ):
-            console.say(one_line(line))
+        for change in fixed:
+            console.say(one_line(f"fixed: {change}"))
+        for finding in findings:
+            console.say(one_line(finding))
+        for note in notes:
+            console.say(one_line(f"note: {note}"))
 
-        services, drills, entries = (plural(count, name) for name, count in opened.counts.items())
-        console.say(
-            f"{plural(len(findings), 'finding')} as of {day} in {services}, {drills} and {entries}"
-        )
+        count = plural(len(findings), "finding")
+        services, drills, entries = (plural(number, name) for name, number in opened.counts.items())
+        console.say(f"{count} as of {day} in {services}, {drills} and {entries}")
         if is_empty:
             console.say(
                 "nothing was checked: the files have no service, drill, improvement or incident"
             )
 
-    ctx.exit(5 if is_empty else int(bool(findings)))
+    if is_empty:
+        ctx.exit(NOTHING_EVALUATED)
+    ctx.exit(1 if findings else 0)
 
 
 @bcp.command("update")
@@ -268,42 +274,40 @@ def calendar(
 
     if overdue:
         title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
-        for outcome in delivery.send(
-            recipients, delivery.Notification("overdue", title, "\n".join(overdue))
-        ):
+        notification = delivery.Notification("overdue", title, "\n".join(overdue))
+        for outcome in delivery.send(recipients, notification):
             console.note(str(outcome))
-    if overdue:
         ctx.exit(1)
 
     ctx.exit(0 if entries else NOTHING_EVALUATED)
 
 
 def _overdue(subject: str, due: date | None, owner: str) -> str:
-    return one_line(f"{subject} was due on {due}{f': {owner}' if owner else ''}")
+    suffix = f": {owner}" if owner else ""
+    return one_line(f"{subject} was due on {due}{suffix}")
 
 
 def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | None) -> None:
+    """Prints the calendar, and a hint if records seem to be missing."""
     if not entries:
         years = sorted({f"--year {drill.date.year}" for drill in opened.drills})
-        hint = (
-            f"try {' or '.join(years)}"
-            if years
-            else "no file has `annual_drills` (see `k8sha schema schedule`)"
-        )
+        if years:
+            hint = f"try {' or '.join(years)}"
+        else:
+            hint = "no file has `annual_drills` (see `k8sha schema schedule`)"
         console.say(f"{year or day.year} has no drill; {hint}")
         return
 
-    rows = [
-        (entry.drill.date, entry.drill.name, entry.drill.type, entry.status, entry.result)
-        for entry in entries
-    ]
-    console.table(
-        ("date", "drill", "type", "status", "result"), (list(map(one_line, row)) for row in rows)
-    )
+    rows = []
+    for entry in entries:
+        cells = (entry.drill.date, entry.drill.name, entry.drill.type, entry.status, entry.result)
+        rows.append([one_line(cell) for cell in cells])
+    console.table(("date", "drill", "type", "status", "result"), rows)
+
     counts = Counter(entry.status for entry in entries)
-    console.say(
-        f"as of {day}: {', '.join(f'{count} {status}' for status, count in counts.items())}"
-    )
+    totals = ", ".join(f"{count} {status}" for status, count in counts.items())
+    console.say(f"as of {day}: {totals}")
+
     if counts["unscheduled"] and (counts["due"] or counts["overdue"]):
         console.note(
             "note: a run counts for the schedule entry whose `name` or `drill_name` is the drill's name"

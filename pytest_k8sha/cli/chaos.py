@@ -62,7 +62,11 @@ def lint(
 
     bundle = _bundle(schemas)
     files = linter.files(paths)
-    fixed = [finding for path in files for finding in fix_file(path, bundle)] if fix else []
+    fixed = []
+    if fix:
+        for path in files:
+            fixed += fix_file(path, bundle)
+
     result = linter.lint(files, bundle, strict=strict)
     if sarif:
         console.dump(output.sarif(result))
@@ -87,16 +91,23 @@ def rules(*, markdown: bool, as_json: bool) -> None:
 
     all_rules = catalogue.rules()
     if as_json:
-        names = ("id", "severity", "title", "why", "remedy", "fix")
-        console.dump([{name: getattr(rule, name) for name in names} for rule in all_rules])
-    elif markdown:
+        fields = ("id", "severity", "title", "why", "remedy", "fix")
+        entries = []
+        for rule in all_rules:
+            entries.append({field: getattr(rule, field) for field in fields})
+        console.dump(entries)
+        return
+
+    if markdown:
         console.say(catalogue.markdown().rstrip())
-    else:
-        rows = [
-            [rule.id, rule.severity, rule.title, "yes" if rule.fix else ""] for rule in all_rules
-        ]
-        console.table(["id", "severity", "problem", "--fix"], rows)
-        console.say(f"{len(all_rules)} rules")
+        return
+
+    rows = []
+    for rule in all_rules:
+        fixable = "yes" if rule.fix else ""
+        rows.append([rule.id, rule.severity, rule.title, fixable])
+    console.table(["id", "severity", "problem", "--fix"], rows)
+    console.say(f"{len(all_rules)} rules")
 
 
 chaos.add_command(chaos_run.run)

@@ -84,11 +84,13 @@ class View:
             self._phases.append((order, phase))
             self._since = clock.Deadline(0)
             self._message = ""
+            status = "…"
+        elif phase.ok:
+            status = f"done: {phase.said}"
+        else:
+            status = f"failed: {phase.said}"
 
         if not self._is_terminal:
-            status = (
-                "…" if phase.ended is None else f"{'done' if phase.ok else 'failed'}: {phase.said}"
-            )
             console.note(f"{order.name}: {phase.name} {status}")
 
     def render(self) -> RenderableType:
@@ -148,24 +150,30 @@ def figures(probe: Probe) -> str:
 def sparkline(samples: Sequence[Sample], now: float) -> str:
     """Returns the latency of the last minute, one column per second: ``!`` for a failure, ``.`` for no requests."""
     columns: list[list[Sample]] = [[] for _ in range(COLUMNS)]
+    slowest = 0.0
     for sample in samples:
-        index = COLUMNS - 1 - int((now - (sample.sent or sample.scheduled)) / SECOND)
-        if 0 <= index < COLUMNS and sample.sent:
-            columns[index].append(sample)
+        if not sample.sent:
+            continue
 
-    slowest = (
-        max((s.done - s.sent for column in columns for s in column if s.ok), default=0.0) or 1.0
-    )
-    marks = []
-    for column in columns:
-        if not column:
-            marks.append(NONE)
-        elif any(not s.ok for s in column):
-            marks.append(DOWN)
-        else:
-            duration = max(s.done - s.sent for s in column)
-            marks.append(BARS[min(len(BARS) - 1, int(duration / slowest * len(BARS)))])
-    return "".join(marks)
+        index = COLUMNS - 1 - int((now - sample.sent) / SECOND)
+        if 0 <= index < COLUMNS:
+            columns[index].append(sample)
+            if sample.ok:
+                slowest = max(slowest, sample.done - sample.sent)
+
+    return "".join(_mark(column, slowest or 1.0) for column in columns)
+
+
+def _mark(column: list[Sample], slowest: float) -> str:
+    """Returns the character for one second. The slowest request of the minute has the highest bar."""
+    if not column:
+        return NONE
+    if not all(sample.ok for sample in column):
+        return DOWN
+
+    duration = max(sample.done - sample.sent for sample in column)
+    height = int(duration / slowest * len(BARS))
+    return BARS[min(height, len(BARS) - 1)]
 
 
 def budget_left(probe: Probe) -> str:

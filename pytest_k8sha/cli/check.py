@@ -58,39 +58,37 @@ def check(
     if not (cluster or fleet):
         cluster = _clusters(contexts, kubeconfig)
 
-    plugin_options = [
-        *WhatIf().pytest_options,
-        *([] if no_rehearse_patches else ["--k8sha-rehearse-patches"]),
-    ]
+    plugin_options = list(WhatIf().pytest_options)
+    if not no_rehearse_patches:
+        plugin_options.append("--k8sha-rehearse-patches")
+
     request = RunRequest(
         cluster=cluster, fleet=fleet, impact="observe", plugin_options=plugin_options, **values
     )
-    sys.exit(request.execute(selection)[0])
+    code, _ = request.execute(selection)
+    sys.exit(code)
 
 
 def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
     """Returns the value of ``--cluster`` for each context, and says which they are."""
     from pytest_k8sha.clusters.kube import kubeconfig
 
-    values: dict[str, str] = {}
-    for context in [kubeconfig.load(file, name).name for name in dict.fromkeys(contexts or [""])]:
-        name = cluster_name(context)
-        if name in values or "," in f"{context}{file}":
-            problem = (
-                f"two contexts would be called {name}"
-                if name in values
-                else "a name or path has a comma"
-            )
-            raise UsageError(
-                problem, value=context, remedy="list the clusters in a fleet file, and use --fleet"
-            )
+    requested = dict.fromkeys(contexts or [""])  # an empty name means the current context
+    resolved = [kubeconfig.load(file, name).name for name in requested]
+    file_option = f",kubeconfig={file.absolute()}" if file else ""
+    remedy = "list the clusters in a fleet file, and use --fleet"
 
-        values[name] = f"{name}=context:{context}" + (
-            f",kubeconfig={file.absolute()}" if file else ""
-        )
-        console.note(
-            f"checking the context {context}{'' if name == context else f' as {name}'}, read-only"
-        )
+    values: dict[str, str] = {}
+    for context in resolved:
+        name = cluster_name(context)
+        if name in values:
+            raise UsageError(f"two contexts would be called {name}", value=context, remedy=remedy)
+        if "," in f"{context}{file}":  # it separates the keys of --cluster
+            raise UsageError("a name or path has a comma", value=context, remedy=remedy)
+
+        values[name] = f"{name}=context:{context}{file_option}"
+        alias = "" if name == context else f" as {name}"
+        console.note(f"checking the context {context}{alias}, read-only")
     return tuple(values.values())
 
 

@@ -96,12 +96,17 @@ def _nodes(ids: Iterable[str], selection: Selection) -> list[str]:
 
     paths = [Path(path.partition("::")[0]) for path in selection.paths]
     nodes = built_in_nodes(paths) if selection.built_in else Catalogue.of(paths).nodes
-    groups = {check: [name for name in nodes if name.rpartition("-")[0] == check] for check in ids}
-    ids = [name for check, group in groups.items() for name in group or [check]]
-    for check in ids:
-        if check not in nodes:
+
+    checks = []
+    for reference in ids:
+        group = [check for check in nodes if check.rpartition("-")[0] == reference]
+        if group:
+            checks += group
+        elif reference in nodes:
+            checks.append(reference)
+        else:
             raise UsageError(
-                "unknown check", value=check, allowed=nodes, remedy="`k8sha catalog` lists them"
+                "unknown check", value=reference, allowed=nodes, remedy="`k8sha catalog` lists them"
             )
 
-    return [nodes[check] for check in dict.fromkeys(ids)]
+    return [nodes[check] for check in dict.fromkeys(checks)]

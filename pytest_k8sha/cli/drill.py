@@ -65,17 +65,12 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
 
     loaded = _load(file, cluster, fleet)
     targets = _preflight(loaded)
-    rows = [
-        [
-            step_id(location),
-            step.name,
-            step.kind,
-            loaded.planned_step(location, step).cluster,
-            action,
-        ]
-        for location, step in walk(loaded.spec)
-        for action in [targets.get(location) or _action(loaded, location, step)]
-    ]
+    rows = []
+    for location, step in walk(loaded.spec):
+        action = targets.get(location) or _action(loaded, location, step)
+        cluster_name = loaded.planned_step(location, step).cluster
+        rows.append([step_id(location), step.name, step.kind, cluster_name, action])
+
     planned = loaded.duration(longest=False)
     longest = loaded.duration(longest=True)
     if as_json:
@@ -273,24 +268,24 @@ def answer(text: str | None, name: str, step: str) -> None:
     """Answer a manual step of a drill that runs on this machine. Without TEXT, list the open questions."""
     from pytest_k8sha.drills.checkpoint import Checkpoint
 
-    running = [checkpoint for checkpoint in Checkpoint.all() if checkpoint.owner.alive]
-    questions = {
-        f"{c.name}/{question.step}": (c, question) for c in running for question in c.questions()
-    }
+    questions = {}
+    for checkpoint in Checkpoint.all():
+        if checkpoint.owner.alive:
+            for question in checkpoint.questions():
+                questions[f"{checkpoint.name}/{question.step}"] = checkpoint, question
+
     if text is None:
-        console.say(
-            "\n".join(f"{key}: {q.text}" for key, (_, q) in questions.items())
-            or "no question is open"
-        )
+        lines = [f"{key}: {question.text}" for key, (_, question) in questions.items()]
+        console.say("\n".join(lines) or "no question is open")
         return
     if not questions:
         raise UsageError("no question is open")
 
-    matches = [
-        (c, question)
-        for key, (c, question) in questions.items()
-        if step in {"", key, question.step}
-    ]
+    matches = []
+    for key, (checkpoint, question) in questions.items():
+        if step in {"", key, question.step}:
+            matches.append((checkpoint, question))
+
     if len(matches) != 1:
         raise UsageError(
             "--step must name one open question", value=step or None, allowed=questions

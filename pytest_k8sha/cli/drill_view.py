@@ -9,6 +9,7 @@ import select
 import sys
 import termios
 import tty
+from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 from datetime import timedelta
 from pathlib import Path
@@ -28,12 +29,15 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.drills.runner import Runner
 from pytest_k8sha.faults.probes.polling import Poller
-from pytest_k8sha.faults.probes.sample import Outcome
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.checkpoint import Question
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.drill import Drill
+
+_ESCAPE_SEQUENCE = re.compile(r"\x1b[\[O][0-9;]*.")
+"""What a terminal sends for keys such as the arrows."""
 
 ROWS = 8
 MARKS = {
@@ -55,13 +59,13 @@ class Keyboard(Poller):
 
     def look(self) -> float:
         with suppress(OSError):  # the terminal may be gone
-            typed = (
-                os.read(sys.stdin.fileno(), 4096)
-                if select.select([sys.stdin], [], [], 0)[0]
-                else b""
-            )
-            for key in re.sub(r"\x1b[\[O][0-9;]*.", "", self._decoder.decode(typed)) or [""]:
+            ready, _, _ = select.select([sys.stdin], [], [], 0)
+            typed = os.read(sys.stdin.fileno(), 4096) if ready else b""
+            keys = _ESCAPE_SEQUENCE.sub("", self._decoder.decode(typed))
+            for key in keys:
                 self._press(key)
+            if not keys:
+                self._press("")  # the question may have changed
         return 0.05
 
     def _press(self, key: str) -> None:
@@ -74,18 +78,21 @@ class Keyboard(Poller):
             self.error = ""
         if context is None or question is None:
             return
-        if key not in {"\r", "\n"}:
-            self.line = (
-                self.line[:-1] if key in {"\x7f", "\b"} else self.line + key * key.isprintable()
-            )
-        elif not self.answer:
+
+        if key in {"\x7f", "\b"}:
+            self.line = self.line[:-1]
+        elif key not in {"\r", "\n"}:
+            if key.isprintable():
+                self.line += key
+        elif not self.answer:  # the first line is the answer, and the second the name
             self.answer = self.line.strip()
             self.line = ""
         else:
             try:
                 context.checkpoint.answer(question, self.answer, self.line)
             except UsageError as error:
-                self.error, self.line = str(error), ""
+                self.error = str(error)
+                self.line = ""
 
 
 class View:
@@ -117,9 +124,10 @@ class View:
 
     def _log(self, text: str) -> None:
         line = f"{self._clock.spent:7.1f} s  {one_line(text)}"
-        self._console.print(Text(line, "dim"), soft_wrap=True) if self._console else console.note(
-            line
-        )
+        if self._console:
+            self._console.print(Text(line, "dim"), soft_wrap=True)
+        else:
+            console.note(line)
 
     def render(self) -> RenderableType:
         drill = self._runner.drill
@@ -170,73 +178,84 @@ def _time(seconds: float) -> str:
 
 
 def _tiles(context: Context) -> list[RenderableType]:
-    """Returns tiles for the time since the fault, the remaining RTO, and the current state of the service."""
-    monitor = context.monitor
+    """Returns tiles for the time since the fault, the remaining RTO, and the current state of the service, and below
+    them a sparkline for each probe."""
+    sources = context.monitor.sources
     now = clock.now()
-    if not monitor.sources:
+    if not sources:
         return []
 
-    series = [source.samples() for source in monitor.sources]
-    tiles = {
-        "since the fault": (
-            _time(now - context.fault.start) if context.fault else "no fault yet",
-            "default",
-        )
-    }
+    series = [source.samples() for source in sources]
+    since = _time(now - context.fault.start) if context.fault else "no fault yet"
+    tiles = [_tile("since the fault", since, "default")]
     rto = context.drill.objectives.get("rto")
     if rto:
-        used = max(
-            (r.hi if r.bounded else now - fault.start for fault, r in monitor.recoveries()),
-            default=0.0,
-        )
-        left = rto.limit - used
-        tiles[f"RTO {_time(rto.limit)}"] = (
-            (f"{_time(left)} left", "green") if left >= 0 else (f"{_time(-left)} over", "red")
-        )
-
-    recent = [
-        s.ok
-        for samples in series
-        for s in samples
-        if s.outcome is not Outcome.MISSED and s.done > now - 3
-    ]
-    if not recent:
-        tiles["users"] = ("no data", "yellow")
-    elif all(recent):
-        tiles["users"] = ("UP", "green")
-    else:
-        tiles["users"] = (
-            f"{recent.count(False) / len(recent):.0%} FAIL" if any(recent) else "DOWN",
-            "red",
-        )
+        tiles.append(_rto_tile(context, rto.limit, now))
+    tiles.append(_users_tile(series, now))
 
     grid = Table.grid(expand=True)
     for _ in tiles:
         grid.add_column(ratio=1)
+    grid.add_row(*tiles)
 
-    grid.add_row(
-        *(
-            Panel(Text(text, "bold", justify="center"), title=title, style=colour)
-            for title, (text, colour) in tiles.items()
-        )
-    )
-    sources = zip(monitor.sources, series, strict=False)
-    lines = (f"{sparkline(samples, now)} {one_line(source.name)}" for source, samples in sources)
-    return [grid, *(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)]
+    parts: list[RenderableType] = [grid]
+    for source, samples in zip(sources, series, strict=False):
+        line = f"{sparkline(samples, now)} {one_line(source.name)}"
+        parts.append(Text(line, no_wrap=True, overflow="ellipsis"))
+    return parts
+
+
+def _tile(title: str, text: str, colour: str) -> Panel:
+    return Panel(Text(text, "bold", justify="center"), title=title, style=colour)
+
+
+def _rto_tile(context: Context, limit: float, now: float) -> Panel:
+    """Shows how much of the RTO the slowest recovery has left."""
+    durations = []
+    for fault, recovery in context.monitor.recoveries():
+        durations.append(recovery.hi if recovery.bounded else now - fault.start)
+
+    left = limit - max(durations, default=0.0)
+    title = f"RTO {_time(limit)}"
+    if left >= 0:
+        return _tile(title, f"{_time(left)} left", "green")
+    return _tile(title, f"{_time(-left)} over", "red")
+
+
+def _users_tile(series: Iterable[Iterable[Sample]], now: float) -> Panel:
+    """Shows whether the requests of the last three seconds succeeded."""
+    successes = []
+    for samples in series:
+        for sample in samples:
+            if sample.outcome is not Outcome.MISSED and sample.done > now - 3:
+                successes.append(sample.ok)
+
+    if not successes:
+        return _tile("users", "no data", "yellow")
+    if all(successes):
+        return _tile("users", "UP", "green")
+    if not any(successes):
+        return _tile("users", "DOWN", "red")
+    return _tile("users", f"{successes.count(False) / len(successes):.0%} FAIL", "red")
 
 
 def _steps(context: Context) -> Table:
     """Returns a table of the steps around the current one."""
     steps = list(context.recorder.result.steps.values())
-    current = max((index for index, step in enumerate(steps) if step.started), default=0)
+    started = [index for index, step in enumerate(steps) if step.started]
+    current = max(started, default=0)
     first = max(0, min(current - ROWS // 2, len(steps) - ROWS))
+
     table = Table("", "step", "", "time", "target", box=None, pad_edge=False)
     for step in steps[first : first + ROWS]:
-        (mark, style), seconds = MARKS.get(step.verdict, ("", "dim")), step.duration
+        mark, style = MARKS.get(step.verdict, ("", "dim"))
+        seconds = step.duration
         if step.started and seconds is None:
             mark = "▶"
             style = "bold"
             seconds = (context.recorder.wall() - step.started).total_seconds()
-        times = ("" if value is None else _time(value) for value in (seconds, step.target))
-        table.add_row(mark, step.id, Text(one_line(step.name)), *times, style=style)
+
+        spent = "" if seconds is None else _time(seconds)
+        target = "" if step.target is None else _time(step.target)
+        table.add_row(mark, step.id, Text(one_line(step.name)), spent, target, style=style)
     return table

@@ -92,7 +92,9 @@ def pack(
     mapping = controls.load(controls_file)
     withheld = texts if withhold or texts else None
     name = "evidence.tar.gz" if withheld is None else "evidence-withheld.tar.gz"
-    out = out or (source if source.is_dir() else source.parent) / name
+    folder = source if source.is_dir() else source.parent
+    out = out or folder / name
+
     try:
         packed = make(
             source, out, signer, mapping=mapping, withhold=withheld, with_pdf=not no_pdf, tsa=tsa
@@ -119,17 +121,14 @@ def pack(
         console.say(f"omitted: {attachment}: {reason}")
 
     if withheld is not None:
-        counts = (
-            ", ".join(f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items()))
-            or "nothing"
-        )
+        counts = [f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items())]
+        summary = ", ".join(counts) or "nothing"
         console.say(
-            f"withheld ({counts}); review the pack before sharing it: free text may contain other names"
+            f"withheld ({summary}); review the pack before sharing it: free text may contain other names"
         )
 
-    console.say(
-        f"pack: {out.resolve()} ({len(packed.files)} files{', time-stamped' if tsa else ''})"
-    )
+    stamped = ", time-stamped" if tsa else ""
+    console.say(f"pack: {out.resolve()} ({len(packed.files)} files{stamped})")
     console.say(f"key: {fingerprint}")
     console.say("Give the auditor the public key or this fingerprint separately from the pack.")
 

@@ -59,29 +59,20 @@ def explain(
 
     everything = problems(model)
     matches = problem_lookup.matching(reference, everything)
-    checks = {
-        group.name: {"id": group.name, **{key: getattr(group.newest, key) for key in _FIELDS}}
-        for group in model.groups
-    }
+    checks = _recorded_checks(model)
+    # The catalogue imports the user's test files, so it is read only if the run does not have the answer.
     if not matches and not _check_named(reference, checks):
         checks = _catalogue(paths) | checks
 
     check = _check_named(reference, checks)
     causes = cause_table().causes
     if not (check or matches or reference in causes):
-        kind = (
-            "no such check or problem"
-            if model.runs
-            else f"no such check, and no run in {recorded_run.DEFAULT}"
-        )
+        kind = "no such check or problem"
+        if not model.runs:
+            kind = f"no such check, and no run in {recorded_run.DEFAULT}"
         raise problem_lookup.unknown(reference, everything, kind=kind, checks=[*checks, *causes])
 
-    names = (
-        [check]
-        if check
-        else list(dict.fromkeys(name for problem in matches for name in problem.checks))
-    )
-    names = names or list(dict.fromkeys(row.partition(" ")[0] for row in causes[reference].checks))
+    names = [check] if check else _checks_of_cause(reference, matches)
     described = [checks[name] for name in names if name in checks]
     if as_json:
         from pytest_k8sha.reports import json_export
@@ -90,39 +81,54 @@ def explain(
         return
 
     if check:
-        lines = [
-            *_check(checks[check], full=True),
-            *_results(check, model),
-            *_problems(matches, model, arguments),
-        ]
+        lines = [*_describe_check(checks[check]), *_describe_results(check, model)]
     else:
-        # The first check shows the cause. The remedy is that of each problem, which is more specific.
-        described = [
-            entry | {"remedy": "" if matches else causes[reference].remedy or entry["remedy"]}
-            for entry in described
-        ]
-        lines = [
-            line
-            for number, entry in enumerate(described)
-            for line in _check(entry, full=number == 0)
-        ]
-        lines += _problems(matches, model, arguments)
-        lines += ["the run has no problem with this cause"] if model.runs and not matches else []
+        lines = list(_describe_cause(reference, described, has_problems=bool(matches)))
+        if model.runs and not matches:
+            lines.append("the run has no problem with this cause")
 
+    lines += _describe_problems(matches, model, arguments)
     for line in lines:
         console.say(line)
 
 
+def _recorded_checks(model: ReportModel) -> dict[str, dict[str, Any]]:
+    """Returns the description of each check of the run, by id."""
+    checks = {}
+    for group in model.groups:
+        fields = {key: getattr(group.newest, key) for key in _FIELDS}
+        checks[group.name] = {"id": group.name, **fields}
+    return checks
+
+
+def _checks_of_cause(reference: str, matches: Sequence[Problem]) -> list[str]:
+    """Returns the checks that found the problems or, without any, those that can find the cause."""
+    names: list[str] = []
+    for problem in matches:
+        names += problem.checks
+
+    if not names:
+        rows = cause_table().causes[reference].checks
+        names = [row.partition(" ")[0] for row in rows]
+    return list(dict.fromkeys(names))
+
+
 def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
-    return next((name for name in checks if name.lower() == reference.lower()), "")
+    """Returns the id of a check, which the user may type in any case. Empty if there is no such check."""
+    for name in checks:
+        if name.lower() == reference.lower():
+            return name
+    return ""
 
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
-    entries = (
-        spec.as_dict() for spec in {**installed_checks(), **Catalogue.of(paths).checks}.values()
-    )
-    checks = {entry["id"]: {key: entry[key] for key in ("id", *_FIELDS)} for entry in entries}
+    specs = {**installed_checks(), **Catalogue.of(paths).checks}
+    checks = {}
+    for spec in specs.values():
+        entry = spec.as_dict()
+        checks[spec.id] = {key: entry[key] for key in ("id", *_FIELDS)}
+
     stored = catalog.index()
     if stored:
         return {**stored["lint_rules"], **checks}
@@ -132,63 +138,95 @@ def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     return reference.descriptions() | checks
 
 
-def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
-    if not full:
-        yield from wrap(f"{check['id']}: {check['title']}", f"{'also fails:':<13}")
+def _label(name: str) -> str:
+    return f"{name}:".ljust(13)
+
+
+def _describe_check(check: dict[str, Any]) -> Iterator[str]:
+    facts = ", ".join(f"{key} {check[key]}" for key in ("severity", "impact") if check[key])
+    heading = f"{check['id']} ({facts})" if facts else check["id"]
+    yield from wrap(heading)
+
+    verb = "finds" if check["id"].startswith("LNT-") else "checks that"
+    texts = {
+        verb: check["title"],
+        "why": check["why"],
+        "remedy": check["remedy"],
+        "controls": ", ".join(check["controls"]),
+    }
+    for name, text in texts.items():
+        if text:
+            yield from wrap(text, _label(name))
+
+
+def _describe_cause(
+    cause: str, checks: list[dict[str, Any]], *, has_problems: bool
+) -> Iterator[str]:
+    """Describes the first check in full, since it shows the cause, and names the others."""
+    if not checks:
         return
 
-    facts = [f"{key} {check[key]}" for key in ("severity", "impact") if check[key]]
-    yield from wrap(check["id"] + (f" ({', '.join(facts)})" if facts else ""))
-    verb = "finds" if check["id"].startswith("LNT-") else "checks that"
-    texts = {verb: check["title"], "why": check["why"], "remedy": check["remedy"]}
-    for label, text in (*texts.items(), ("controls", ", ".join(check["controls"]))):
-        if text:
-            yield from wrap(text, f"{label + ':':<13}")
+    first, *others = checks
+    if has_problems:
+        remedy = ""  # each problem has its own, which is more specific
+    else:
+        remedy = cause_table().causes[cause].remedy or first["remedy"]
+
+    yield from _describe_check(first | {"remedy": remedy})
+    for check in others:
+        yield from wrap(f"{check['id']}: {check['title']}", _label("also fails"))
 
 
-def _results(check: str, model: ReportModel) -> Iterator[str]:
+def _describe_results(check: str, model: ReportModel) -> Iterator[str]:
     """Yields the verdict of a check on each cluster of the run."""
     results = [result for result in (*model.results, *model.absent) if result.name == check]
     for result in results:
-        reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
         where = f" on {result.cluster}" if result.cluster else ""
-        yield from wrap(f"{result.verdict}{where}{reason}", f"{'result:':<13}")
+        # The problems that follow are the reason for a failure.
+        reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
+        yield from wrap(f"{result.verdict}{where}{reason}", _label("result"))
 
     if model.runs and not results:
-        yield f"{'result:':<13}the run did not include this check"
+        yield f"{_label('result')}the run did not include this check"
 
 
-def _problems(problems: Sequence[Problem], model: ReportModel, arguments: str) -> Iterator[str]:
+def _describe_problems(
+    problems: Sequence[Problem], model: ReportModel, arguments: str
+) -> Iterator[str]:
     for problem in problems[:SHOWN]:
         yield ""
-        yield from wrap(problem.title, suffix=f" [{problem.id}]")
-        facts = [
-            problem.consequence.label,
-            problem.severity,
-            problem.cluster and f"cluster {problem.cluster}",
-        ]
-        facts += [
-            problem.team and f"team {problem.team}",
-            f"cause {problem.cause}",
-            f"since {problem.since[:10]}",
-        ]
-        yield from wrap("; ".join(filter(None, facts)), "  ")
-        for finding in problem.findings[:SHOWN]:
-            text = ": ".join(filter(None, [finding.check, finding.subject, finding.seen]))
-            yield from wrap(
-                text + (f" (accepted {finding.accepted})" if finding.accepted else ""), "  - "
-            )
+        yield from _describe_problem(problem, model)
 
-        if problem.findings[SHOWN:]:
-            yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
-        if problem.remedy:
-            yield from wrap(problem.remedy, "  remedy: ")
-
-        for step in fix_plan.plan([problem], model).steps:
-            yield from (f"  {line}" for line in fix_plan.change_lines(step))
-
-    rest = problems[SHOWN:]
-    if rest:
-        yield f"\nand {len(rest):,} more: `k8sha findings{arguments}` lists them"
+    if len(problems) > SHOWN:
+        yield f"\nand {len(problems) - SHOWN:,} more: `k8sha findings{arguments}` lists them"
     if problems:
         yield f"\nto accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
+
+
+def _describe_problem(problem: Problem, model: ReportModel) -> Iterator[str]:
+    """Yields the title of a problem, its facts, its findings, its remedy and its patch."""
+    yield from wrap(problem.title, suffix=f" [{problem.id}]")
+
+    facts: list[str] = [problem.consequence.label]
+    if problem.severity:
+        facts.append(problem.severity)
+    if problem.cluster:
+        facts.append(f"cluster {problem.cluster}")
+    if problem.team:
+        facts.append(f"team {problem.team}")
+    facts += [f"cause {problem.cause}", f"since {problem.since[:10]}"]
+    yield from wrap("; ".join(facts), "  ")
+
+    for finding in problem.findings[:SHOWN]:
+        text = ": ".join(part for part in (finding.check, finding.subject, finding.seen) if part)
+        accepted = f" (accepted {finding.accepted})" if finding.accepted else ""
+        yield from wrap(text + accepted, "  - ")
+    if len(problem.findings) > SHOWN:
+        yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
+
+    if problem.remedy:
+        yield from wrap(problem.remedy, "  remedy: ")
+
+    for step in fix_plan.plan([problem], model).steps:
+        for line in fix_plan.change_lines(step):
+            yield f"  {line}"

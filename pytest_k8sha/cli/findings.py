@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -17,14 +17,12 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import gaps
 from pytest_k8sha.reports.fix_text import unresolved
 from pytest_k8sha.reports.labels import plural
-from pytest_k8sha.reports.model import ReportModel, severity_rank
+from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.screen import cut
 
 SEVERITIES = ("critical", "high", "medium", "low")
 CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "hygiene")
-
-_REHEARSALS = {Verdict.PASSED: "rehearsed {}", Verdict.FAILED: "patch withheld"}
 
 
 @click.command("findings")
@@ -93,85 +91,93 @@ def findings(
         )
 
     model, arguments = recorded_run.read([*runs, *records], exceptions, team, namespace)
-    clusters = options.split(cluster)
-    prefixes = tuple(text.upper() for text in options.split(check))
-    recorded_run.check_clusters(clusters, model)
-    _check_prefixes(prefixes, model)
-
-    def selects(cluster_name: str, checks: Sequence[str], level: str) -> bool:
-        return (
-            (not clusters or cluster_name in clusters)
-            and (not prefixes or any(name.upper().startswith(prefixes) for name in checks))
-            and (not level or severity_rank(level) >= severity_rank(severity or ""))
-        )
+    filters = _Filters(
+        clusters=options.split(cluster),
+        prefixes=tuple(text.upper() for text in options.split(check)),
+        severity=severity or "",
+        consequences=consequence,
+        search=search,
+    )
+    recorded_run.check_clusters(filters.clusters, model)
+    _check_prefixes(filters.prefixes, model)
 
     if not_evaluated:
-        selected = replace(
-            model,
-            results=[r for r in model.results if selects(r.cluster, [r.name], r.severity)],
-            absent=[r for r in model.absent if selects(r.cluster, [r.name], r.severity)],
-        )
-        if as_json:
-            console.dump(_gaps(selected))
-        else:
-            console.say(
-                "\n".join(gaps.details(selected)) or "no selected check or subject lacks a verdict"
-            )
+        _show_gaps(model, filters, as_json=as_json)
         return
 
     everything = problems(model)
-    matches = [
-        problem
-        for problem in everything
-        if selects(problem.cluster, problem.checks, problem.severity)
-        and (not consequence or problem.consequence.name.lower() in consequence)
-        and _contains(problem, search)
-    ]
+    matches = [problem for problem in everything if filters.match_problem(problem)]
     shown = [problem for problem in matches if accepted or not problem.accepted]
+    hidden = {"filtered": len(everything) - len(matches), "accepted": len(matches) - len(shown)}
     if as_json:
         from pytest_k8sha.reports import json_export
 
-        hidden = {"filtered": len(everything) - len(matches), "accepted": len(matches) - len(shown)}
-        console.dump(
-            {**json_export.problems_as_json(shown, model), "hidden": hidden, **_gaps(model)}
-        )
+        document = json_export.problems_as_json(shown, model)
+        console.dump({**document, "hidden": hidden, **_gaps_as_json(model)})
         return
 
     for line in _lines(shown):
         console.say(line)
 
-    counts = [
-        plural(len(shown), "problem"),
-        plural(len({problem.cause for problem in shown}), "cause"),
-    ]
-    counts += (
-        [f"{len(everything) - len(matches):,} hidden by the filters"]
-        if len(matches) < len(everything)
-        else []
-    )
-    counts += (
-        [f"{len(matches) - len(shown):,} accepted (--accepted lists them)"]
-        if len(shown) < len(matches)
-        else []
-    )
-    console.say(", ".join(counts) + (f"; details: k8sha explain ID{arguments}" if shown else ""))
+    console.say(_summary(shown, hidden, arguments))
     for line in recorded_run.caveats(model, arguments):
         console.say(line)
+
+
+@dataclass(frozen=True)
+class _Filters:
+    """The options that narrow the list. One that is empty matches everything."""
+
+    clusters: list[str]
+    prefixes: tuple[str, ...]
+    severity: str
+    consequences: tuple[str, ...]
+    search: str
+
+    def match_result(self, result: Result) -> bool:
+        return self._match(result.cluster, [result.name], result.severity)
+
+    def match_problem(self, problem: Problem) -> bool:
+        if not self._match(problem.cluster, problem.checks, problem.severity):
+            return False
+        if self.consequences and problem.consequence.name.lower() not in self.consequences:
+            return False
+        return _contains(problem, self.search)
+
+    def _match(self, cluster: str, checks: Sequence[str], severity: str) -> bool:
+        if self.clusters and cluster not in self.clusters:
+            return False
+        if self.prefixes and not any(name.upper().startswith(self.prefixes) for name in checks):
+            return False
+        if not severity:  # an unrated one could have any severity
+            return True
+        return severity_rank(severity) >= severity_rank(self.severity)
+
+
+def _summary(shown: Sequence[Problem], hidden: dict[str, int], arguments: str) -> str:
+    causes = {problem.cause for problem in shown}
+    counts = [plural(len(shown), "problem"), plural(len(causes), "cause")]
+    if hidden["filtered"]:
+        counts.append(f"{hidden['filtered']:,} hidden by the filters")
+    if hidden["accepted"]:
+        counts.append(f"{hidden['accepted']:,} accepted (--accepted lists them)")
+
+    hint = f"; details: k8sha explain ID{arguments}" if shown else ""
+    return ", ".join(counts) + hint
 
 
 def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     """Raises `UsageError` for a check that is not in the run, since an empty list would look like a pass."""
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
-        if not any(name.startswith(prefix) for name in names):
-            hint = "".join(
-                f"did you mean {name}? " for name in get_close_matches(prefix, names, n=1)
-            )
-            raise UsageError(
-                "the run has no such check",
-                value=prefix,
-                remedy=f"{hint}`k8sha catalog` lists them",
-            )
+        if any(name.startswith(prefix) for name in names):
+            continue
+
+        similar = get_close_matches(prefix, names, n=1)
+        hint = f"did you mean {similar[0]}? " if similar else ""
+        raise UsageError(
+            "the run has no such check", value=prefix, remedy=f"{hint}`k8sha catalog` lists them"
+        )
 
 
 def _contains(problem: Problem, search: str) -> bool:
@@ -193,45 +199,94 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems by cause and urgency. Each is one line, so that grep finds it."""
     groups: dict[tuple[str, str], list[Problem]] = {}
     for problem in problems:
-        kind = problem.purpose or ("add-ons" if problem.add_on else "minor" * problem.minor)
-        groups.setdefault((problem.cause, kind), []).append(problem)
+        groups.setdefault((problem.cause, _category(problem)), []).append(problem)
 
-    for (cause, kind), group in groups.items():
-        checks = ", ".join(dict.fromkeys(check for problem in group for check in problem.checks))
-        yield one_line(
-            f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})"
-        )
+    for (cause, category), group in groups.items():
+        yield _heading(cause, category, group)
         for problem in group:
-            patch = "partial patch" if unresolved(problem) else "patch" if problem.fix else ""
-            patch = _REHEARSALS.get(problem.rehearsal.verdict, "{}").format(patch)
-            facts = [problem.cluster, problem.team and f"team {problem.team}", patch]
-            notes = ", ".join(filter(None, [*facts, "accepted" if problem.accepted else ""]))
-            title = cut(problem.title, 3, f" ({one_line(notes)})" if notes else "")
-            yield f"  {problem.id}  {problem.severity or 'unrated':<8}  {title}"
+            yield _problem_line(problem)
         yield ""
 
 
-def _gaps(model: ReportModel) -> dict[str, Any]:
-    without_verdict = (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED)
-    results = [result for verdict in without_verdict for result in model.with_verdict(verdict)]
+def _category(problem: Problem) -> str:
+    """Returns why a problem is listed apart from the others with its cause; empty if it is not."""
+    if problem.purpose:
+        return problem.purpose
+    if problem.add_on:
+        return "add-ons"
+    return "minor" if problem.minor else ""
+
+
+def _heading(cause: str, category: str, group: list[Problem]) -> str:
+    checks: list[str] = []
+    for problem in group:
+        checks += problem.checks
+
+    consequence = group[0].consequence.label
+    labels = f"{consequence}; {category}" if category else consequence
+    return one_line(f"{cause}: {labels} ({', '.join(dict.fromkeys(checks))})")
+
+
+def _problem_line(problem: Problem) -> str:
+    team = f"team {problem.team}" if problem.team else ""
+    accepted = "accepted" if problem.accepted else ""
+    notes = [note for note in (problem.cluster, team, _patch_state(problem), accepted) if note]
+
+    suffix = f" ({one_line(', '.join(notes))})" if notes else ""
+    title = cut(problem.title, 3, suffix)
+    return f"  {problem.id}  {problem.severity or 'unrated':<8}  {title}"
+
+
+def _patch_state(problem: Problem) -> str:
+    if problem.rehearsal.verdict is Verdict.FAILED:
+        return "patch withheld"
+
+    patch = ""
+    if unresolved(problem):
+        patch = "partial patch"
+    elif problem.fix:
+        patch = "patch"
+
+    if problem.rehearsal.verdict is Verdict.PASSED:
+        return f"rehearsed {patch}"
+    return patch
+
+
+def _show_gaps(model: ReportModel, filters: _Filters, *, as_json: bool) -> None:
+    """Prints the checks and subjects that have no verdict."""
+    selected = replace(
+        model,
+        results=[result for result in model.results if filters.match_result(result)],
+        absent=[result for result in model.absent if filters.match_result(result)],
+    )
+    if as_json:
+        console.dump(_gaps_as_json(selected))
+        return
+
+    details = "\n".join(gaps.details(selected))
+    console.say(details or "no selected check or subject lacks a verdict")
+
+
+def _gaps_as_json(model: ReportModel) -> dict[str, Any]:
+    warnings = list(gaps.unreliable(model))
+    warnings += [cluster.problem for cluster in model.clusters if cluster.problem]
+
+    results = [
+        *model.with_verdict(Verdict.INCONCLUSIVE),
+        *model.with_verdict(Verdict.NOT_EVALUATED),
+        *gaps.partly_checked(model),
+    ]
+    return {"warnings": warnings, "without_verdict": [_gap_as_json(result) for result in results]}
+
+
+def _gap_as_json(result: Result) -> dict[str, Any]:
+    without_verdict = {Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED}
+    subjects = [finding for finding in result.findings if finding.verdict in without_verdict]
     return {
-        "warnings": [
-            *gaps.unreliable(model),
-            *(cluster.problem for cluster in model.clusters if cluster.problem),
-        ],
-        "without_verdict": [
-            {
-                "check": result.name,
-                "cluster": result.cluster,
-                "severity": result.severity,
-                "verdict": str(result.verdict),
-                "reason": result.unfinished or result.reason,
-                "subjects": [
-                    finding.as_dict()
-                    for finding in result.findings
-                    if finding.verdict in without_verdict
-                ],
-            }
-            for result in (*results, *gaps.partly_checked(model))
-        ],
+        "check": result.name,
+        "cluster": result.cluster,
+        "severity": result.severity,
+        "verdict": str(result.verdict),
+        "reason": result.unfinished or result.reason,
+        "subjects": [finding.as_dict() for finding in subjects],
     }

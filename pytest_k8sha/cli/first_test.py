@@ -34,26 +34,35 @@ def compose(sources: Sequence[str], objects: list[Manifest], tags: Mapping[str, 
     image names in the manifests to the images that are built locally."""
     requests = list(_requests(objects))
     lines = ['"""The service on a real cluster, as the repository describes it."""', ""]
-    lines += ["import urllib.request", ""] if requests else []
-    if tags:
-        lines += [
-            "# Image in the manifests: the one that pytest.ini builds from this repository.",
-            "IMAGES = {",
-        ]
-        lines += [f"    {_text(image)}: {_text(tag)}," for image, tag in tags.items()] + ["}", ""]
+    if requests:
+        lines += ["import urllib.request", ""]
 
-    lines += ["", f"def test_the_service_{'answers' if requests else 'starts'}(cluster, apply):"]
-    lines += [f"    apply({_applied(sources, objects)}{', images=IMAGES' if tags else ''})"]
+    if tags:
+        lines.append(
+            "# Image in the manifests: the one that pytest.ini builds from this repository."
+        )
+        lines.append("IMAGES = {")
+        for image, tag in tags.items():
+            lines.append(f"    {_literal(image)}: {_literal(tag)},")
+        lines += ["}", ""]
+
+    verb = "answers" if requests else "starts"
+    images = ", images=IMAGES" if tags else ""
+    lines += ["", f"def test_the_service_{verb}(cluster, apply):"]
+    lines.append(f"    apply({_applied(sources, objects)}{images})")
+
     for manifest in workloads(objects):
-        meta = manifest["metadata"]
-        name = f"{manifest['kind'].lower()}/{meta['name']}"
-        lines.append(f"    cluster.wait({_text(name)}{_keyword(meta.get('namespace', ''))})")
+        metadata = manifest["metadata"]
+        name = _literal(f"{manifest['kind'].lower()}/{metadata['name']}")
+        namespace = _namespace_argument(metadata.get("namespace", ""))
+        lines.append(f"    cluster.wait({name}{namespace})")
 
     for request in requests:
-        port = f", {_text(request.port)}" if request.port else ""
+        port = f", {_literal(request.port)}" if request.port else ""
+        namespace = _namespace_argument(request.namespace)
         lines += [
-            f"    with cluster.forward({_text(request.reference)}{port}{_keyword(request.namespace)}) as url:",
-            f"        assert urllib.request.urlopen(url + {_text(request.path)}).status < 400",
+            f"    with cluster.forward({_literal(request.reference)}{port}{namespace}) as url:",
+            f"        assert urllib.request.urlopen(url + {_literal(request.path)}).status < 400",
         ]
     return "\n".join(lines) + "\n"
 
@@ -65,23 +74,23 @@ def of_image(name: str, tag: str) -> str:
 POD = {{
     "apiVersion": "v1",
     "kind": "Pod",
-    "metadata": {{"name": {_text(name)}}},
-    "spec": {{"containers": [{{"name": {_text(name)}, "image": {_text(tag)}}}]}},
+    "metadata": {{"name": {_literal(name)}}},
+    "spec": {{"containers": [{{"name": {_literal(name)}, "image": {_literal(tag)}}}]}},
 }}
 
 
 def test_the_image_starts(cluster, apply):
     apply(POD)
-    cluster.wait({_text(f"pod/{name}")})
+    cluster.wait({_literal(f"pod/{name}")})
 '''
 
 
-def _text(value: object) -> str:
+def _literal(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def _keyword(namespace: str) -> str:
-    return f", namespace={_text(namespace)}" if namespace else ""
+def _namespace_argument(namespace: str) -> str:
+    return f", namespace={_literal(namespace)}" if namespace else ""
 
 
 def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
@@ -94,7 +103,7 @@ def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
     namespaces = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in missing
     ]
-    items = [_text(item) for item in (*namespaces, *sources)]
+    items = [_literal(item) for item in (*namespaces, *sources)]
     if len(items) == 1:
         return items[0]
 
@@ -102,26 +111,33 @@ def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
     if len(together) < MAX_INLINE:
         return f"[{together}]"
 
-    return "".join(["[", *(f"\n        {i}," for i in items), "\n    ]"])
+    rows = "".join(f"        {item},\n" for item in items)
+    return f"[\n{rows}    ]"
 
 
 def _requests(objects: list[Manifest]) -> Iterator[Request]:
     """Yields a request for each workload with a plain HTTP probe. Skips probes with headers, which may be required."""
     for manifest in workloads(objects):
-        template = (manifest.get("spec") or {}).get("template") or manifest
-        probed = [
-            (container, probe["httpGet"])
-            for container in (template.get("spec") or {}).get("containers") or []
-            for probe in (container.get(name) or {} for name in PROBES)
-            if probe.get("httpGet")
-        ]
-        for container, get in probed[:1]:
-            if (
-                get.get("scheme", "HTTP") == "HTTP"
-                and not get.get("httpHeaders")
-                and not get.get("host")
-            ):
-                yield _request(objects, manifest, template, container, get)
+        template = (manifest.get("spec") or {}).get("template") or manifest  # a Pod has none
+        probe = _first_http_probe(template)
+        if probe is None:
+            continue
+
+        container, get = probe
+        is_http = get.get("scheme", "HTTP") == "HTTP"
+        if is_http and not get.get("httpHeaders") and not get.get("host"):
+            yield _request(objects, manifest, template, container, get)
+
+
+def _first_http_probe(template: Manifest) -> tuple[Manifest, Manifest] | None:
+    """Returns the first container that has an HTTP probe, and the ``httpGet`` of that probe."""
+    spec = template.get("spec") or {}
+    for container in spec.get("containers") or []:
+        for name in PROBES:
+            probe = container.get(name) or {}
+            if probe.get("httpGet"):
+                return container, probe["httpGet"]
+    return None
 
 
 def _request(

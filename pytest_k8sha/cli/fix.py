@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -12,7 +12,7 @@ from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.core.errors import UsageError, write_errors
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fix_plan import Plan
+    from pytest_k8sha.reports.fix_plan import Plan, Step
     from pytest_k8sha.reports.model import ReportModel
     from pytest_k8sha.reports.problems import Problem
 
@@ -59,17 +59,17 @@ def fix(
     its command is commented out. Problems that need a decision are listed with their remedies.
     """
     from pytest_k8sha.reports import fix_plan
-    from pytest_k8sha.reports.labels import plural
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
     recorded_run.check_clusters(clusters, model)
-    matches = [
-        problem
-        for problem in _select(references, model)
-        if not clusters or problem.cluster in clusters
-    ]
+
+    matches = _select(references, model)
+    if clusters:
+        matches = [problem for problem in matches if problem.cluster in clusters]
+    # An accepted problem is fixed only if the user names its id.
     selected = [problem for problem in matches if not problem.accepted or problem.id in references]
+
     plan = fix_plan.plan(selected, model, context)
     if context and len(plan.targets) > 1:
         names = [target.name for target in plan.targets]
@@ -80,31 +80,9 @@ def fix(
         _dump(plan, model, paths)
         return
 
-    counts = [
-        f"{plural(len(plan.steps), 'fix', 'fixes')}",
-        f"{len(plan.decisions):,} without a patch",
-    ]
-    counts += (
-        [f"{len(matches) - len(selected):,} accepted and left out"]
-        if len(selected) < len(matches)
-        else []
-    )
-    notes = [
-        f"{', '.join(counts)}. Nothing was changed on a cluster.",
-        *recorded_run.caveats(model, arguments),
-    ]
-    if out:
-        lines = [
-            f"warning: step {step.number}: {warning}"
-            for step in plan.steps
-            for warning in step.warnings
-        ]
-        lines += [*(f"wrote {path}" for path in paths), *notes]
-    else:
-        lines = [line for step in plan.steps for line in (*fix_plan.step_lines(step), "")]
-        lines += [*fix_plan.decision_lines(plan.decisions), *([""] if plan.decisions else [])]
-        lines += [f"# {note}" for note in notes]
-
+    summary = _summary(plan, accepted=len(matches) - len(selected))
+    notes = [summary, *recorded_run.caveats(model, arguments)]
+    lines = _written_lines(plan, paths, notes) if out else _plan_lines(plan, notes)
     for line in lines:
         console.say(line.replace("\n", " "))
 
@@ -145,26 +123,65 @@ def _write(plan: Plan, out: Path) -> list[Path]:
     return list(contents)
 
 
+def _summary(plan: Plan, accepted: int) -> str:
+    from pytest_k8sha.reports.labels import plural
+
+    counts = [plural(len(plan.steps), "fix", "fixes"), f"{len(plan.decisions):,} without a patch"]
+    if accepted:
+        counts.append(f"{accepted:,} accepted and left out")
+    return f"{', '.join(counts)}. Nothing was changed on a cluster."
+
+
+def _written_lines(plan: Plan, paths: Sequence[Path], notes: list[str]) -> Iterator[str]:
+    """Yields the output with ``--out``, where the files have the patches."""
+    for step in plan.steps:
+        for warning in step.warnings:
+            yield f"warning: step {step.number}: {warning}"
+
+    for path in paths:
+        yield f"wrote {path}"
+    yield from notes
+
+
+def _plan_lines(plan: Plan, notes: list[str]) -> Iterator[str]:
+    """Yields the output without ``--out``: the patches, the problems without one, and the notes as comments."""
+    from pytest_k8sha.reports import fix_plan
+
+    for step in plan.steps:
+        yield from fix_plan.step_lines(step)
+        yield ""
+
+    yield from fix_plan.decision_lines(plan.decisions)
+    if plan.decisions:
+        yield ""
+
+    for note in notes:
+        yield f"# {note}"
+
+
 def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
-    from pytest_k8sha.reports import fix_text
     from pytest_k8sha.reports.json_export import problems_as_json
 
-    steps = [
-        {
-            "problem": step.problem.id,
-            "problems": [problem.id for problem in step.problems],
-            "partial": [problem.id for problem in step.problems if fix_text.unresolved(problem)],
-            "rehearsals": {problem.id: str(problem.rehearsal.verdict) for problem in step.problems},
-            "title": step.problem.title,
-            "cluster": step.target.name,
-            "context": step.target.context,
-            "summary": step.summary,
-            "warnings": step.warnings,
-            "changes": [
-                {**vars(change), "command": step.target.command(change)} for change in step.changes
-            ],
-        }
-        for step in plan.steps
-    ]
+    steps = [_step_as_json(step) for step in plan.steps]
     decisions = problems_as_json(plan.decisions, model)["problems"]
     console.dump({"fixes": steps, "decisions": decisions, "files": paths})
+
+
+def _step_as_json(step: Step) -> dict[str, Any]:
+    from pytest_k8sha.reports import fix_text
+
+    partial = [problem.id for problem in step.problems if fix_text.unresolved(problem)]
+    rehearsals = {problem.id: str(problem.rehearsal.verdict) for problem in step.problems}
+    changes = [{**vars(change), "command": step.target.command(change)} for change in step.changes]
+    return {
+        "problem": step.problem.id,
+        "problems": [problem.id for problem in step.problems],
+        "partial": partial,
+        "rehearsals": rehearsals,
+        "title": step.problem.title,
+        "cluster": step.target.name,
+        "context": step.target.context,
+        "summary": step.summary,
+        "warnings": step.warnings,
+        "changes": changes,
+    }

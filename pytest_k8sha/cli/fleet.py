@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -118,7 +118,6 @@ def drift(
     shown. Exit code 1 when something differs.
     """
     from pytest_k8sha.disaster_recovery.multicluster import drift as drifts
-    from pytest_k8sha.rules.workloads.namespaces import is_system
 
     compared_kinds = [drifts.kind_of(text) for text in kinds] or drifts.USUAL
     declared = [drifts.Override.parse(text) for text in overrides]
@@ -137,29 +136,30 @@ def drift(
         for problem in reading.problems.values():
             raise problem
 
-        sets = reading.objects
-        skipped = {
-            f"{kind}.{group}": reason for (group, kind), reason in sorted(reading.skipped.items())
-        }
+        by_cluster = reading.objects
         if not kinds and not namespace:
-            sets = {
-                n: [o for o in s if not is_system(o["metadata"].get("namespace", ""))]
-                for n, s in sets.items()
+            by_cluster = {
+                name: _outside_system_namespaces(objects) for name, objects in by_cluster.items()
             }
-        differences = drifts.compare(sets, declared)
+        differences = drifts.compare(by_cluster, declared)
+
+    counts = {name: len(objects) for name, objects in by_cluster.items()}
+    skipped = {}
+    for (group, kind), reason in sorted(reading.skipped.items()):
+        skipped[f"{kind}.{group}"] = reason
 
     if as_json:
-        result = {
-            "objects": {n: len(o) for n, o in sets.items()},
-            "differences": [d.as_dict() for d in differences],
-        }
-        console.dump({**result, "skipped": skipped} if skipped else result)
+        described = [difference.as_dict() for difference in differences]
+        document: dict[str, Any] = {"objects": counts, "differences": described}
+        if skipped:
+            document["skipped"] = skipped
+        console.dump(document)
     else:
         for difference in differences:
             console.say(str(difference))
         for kind, reason in skipped.items():
             console.say(f"{kind} was not compared: {reason}")
-        read = ", ".join(f"{len(objects)} in {name}" for name, objects in sets.items())
+        read = ", ".join(f"{count} in {name}" for name, count in counts.items())
         console.say(f"{len(differences)} differences; objects compared: {read}")
 
     ctx.exit(1 if differences else 0)
@@ -198,22 +198,32 @@ def show(result: Overview) -> None:
     from pytest_k8sha.disaster_recovery.multicluster import VERBS, table
 
     columns = ["cluster", "state", *table.COLUMNS]
-    console.table(
-        columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())]
-    )
+    cells = []
+    for row in table.rows(result, clock.epoch()):
+        cells.append([row[column] for column in columns])
+    console.table(columns, cells)
+
     permissions = table.rights(result)
     if permissions:
         console.say(f"permissions of each context (all: {', '.join(VERBS)}):")
         console.table(list(permissions[0]), [list(row.values()) for row in permissions])
 
-    for remark in sorted(result.remarks, key=lambda r: not r.grave):
-        console.say(f"{'ERROR' if remark.grave else 'note '}  {remark.cluster} {remark.what}")
+    errors_first = sorted(result.remarks, key=lambda remark: not remark.grave)
+    for remark in errors_first:
+        level = "ERROR" if remark.grave else "note "
+        console.say(f"{level}  {remark.cluster} {remark.what}")
 
     if result.verdict is Verdict.INCONCLUSIVE:
         console.say("parts that could not be read may have problems")
 
     responding = sum(cluster_status.answers for cluster_status in result.sights)
     console.say(f"{responding} of {len(result.sights)} clusters responded in {result.took:.1f} s")
+
+
+def _outside_system_namespaces(objects: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    from pytest_k8sha.rules.workloads.namespaces import is_system
+
+    return [obj for obj in objects if not is_system(obj["metadata"].get("namespace", ""))]
 
 
 def _states(

@@ -17,71 +17,99 @@ def checked_out(revision: str, paths: Sequence[Path]) -> Iterator[list[Path]]:
     """Changes to the copy of the working directory, and yields the paths that exist there, with the earlier names of
     renamed files. The copy has the whole tree, since a kustomization may refer to any folder. Raises `UsageError`."""
     real = [Path(os.path.realpath(path)) for path in paths]
-    top = _git(
-        next(filter(Path.is_dir, (real[0], *real[0].parents))),
-        "git rev-parse --show-toplevel",
-        check=False,
-    )
-    root = Path(top.stdout.removesuffix("\n"))
-    if top.code or not all(path.is_relative_to(root) for path in real):
-        remedy = "pass files or folders of one repository, or use --baseline"
-        raise UsageError(
-            "--since needs paths in a Git repository",
-            value=top.stderr.strip() or None,
-            remedy=remedy,
-        )
-
-    tree = _git(
-        root, "git rev-parse --verify --quiet {}", f"{revision}^{{tree}}", check=False
-    ).stdout.strip()
-    if not tree and revision == "HEAD":  # there is no commit yet
+    root = _repository_root(real)
+    tree = _tree_of(revision, root)
+    if not tree:
         yield []
         return
 
-    if not tree:
+    real = _with_earlier_names(real, root, tree)
+    relative = [Path(os.path.relpath(path)) for path in real]
+    with temporary.folder() as scratch:
+        # The copy keeps the absolute path below the temporary folder, so that relative paths stay the same.
+        copy = Path(scratch, "tree", *root.parts[1:])
+        cwd = Path(scratch, "tree", *Path.cwd().parts[1:])
+        _check_out(tree, root, copy, index=Path(scratch, "index"))
+        _copy_chart_archives(root, copy)
+
+        # The path of a release starts at the root that it marks.
+        (copy / ".git").mkdir(parents=True, exist_ok=True)
+        cwd.mkdir(parents=True, exist_ok=True)
+        with chdir(cwd):
+            yield [path for path in relative if path.exists()]
+
+
+def _repository_root(paths: list[Path]) -> Path:
+    """Returns the top folder of the repository. Raises `UsageError` unless all paths are in one."""
+    folder = paths[0]
+    while not folder.is_dir():
+        folder = folder.parent
+
+    top = _git(folder, "git rev-parse --show-toplevel", check=False)
+    root = Path(top.stdout.removesuffix("\n"))
+    if top.code or not all(path.is_relative_to(root) for path in paths):
+        raise UsageError(
+            "--since needs paths in a Git repository",
+            value=top.stderr.strip() or None,
+            remedy="pass files or folders of one repository, or use --baseline",
+        )
+    return root
+
+
+def _tree_of(revision: str, root: Path) -> str:
+    """Returns the id of a revision's tree. Empty for HEAD in a repository without a commit."""
+    parsed = _git(root, "git rev-parse --verify --quiet {}", f"{revision}^{{tree}}", check=False)
+    tree = parsed.stdout.strip()
+    if not tree and revision != "HEAD":
         remedy = "name a commit, branch or tag; in a shallow clone, fetch it first (actions/checkout: fetch-depth: 0)"
         raise UsageError(
             "--since names a revision that the repository does not have",
             value=revision,
             remedy=remedy,
         )
+    return tree
 
-    renames = _git(
-        root, "git diff-index -z --name-status --find-renames --diff-filter=R {}", tree
-    ).stdout.split("\0")
-    for old, new in zip(renames[1::3], renames[2::3], strict=True):
-        if any((root / new).is_relative_to(path) for path in real) and new.endswith(
-            (".yaml", ".yml", ".json")
-        ):
-            real += [] if any((root / old).is_relative_to(path) for path in real) else [root / old]
 
-    with temporary.folder() as scratch:
-        # The copy keeps the absolute path below the temporary folder, so that relative paths stay the same.
-        copy, cwd = (Path(scratch, "tree", *folder.parts[1:]) for folder in (root, Path.cwd()))
-        env = {**os.environ, "GIT_INDEX_FILE": f"{scratch}/index", "GIT_LFS_SKIP_SMUDGE": "1"}
-        _git(
-            root,
-            "git -c core.sparseCheckout=false -c core.splitIndex=false read-tree {}",
-            tree,
-            env=env,
-        )
-        _git(root, "git checkout-index --all --prefix={}", f"{copy}/", env=env)
-        # `helm dependency build` downloads these, and a chart is not rendered without them.
-        for archive in filter(
-            None, _git(root, "git ls-files -z --others {}", "*charts/*.tgz").stdout.split("\0")
-        ):
-            if (copy / archive).parent.with_name("Chart.yaml").is_file() and not os.path.lexists(
-                copy / archive
-            ):
-                (copy / archive).parent.mkdir(exist_ok=True)
-                shutil.copyfile(root / archive, copy / archive)
+def _with_earlier_names(paths: list[Path], root: Path, tree: str) -> list[Path]:
+    """Returns the paths, and the earlier name of each manifest that was moved into them."""
+    result = list(paths)
 
-        relative = [Path(os.path.relpath(path)) for path in real]
-        # The path of a release starts at the root that it marks.
-        (copy / ".git").mkdir(parents=True, exist_ok=True)
-        cwd.mkdir(parents=True, exist_ok=True)
-        with chdir(cwd):
-            yield [path for path in relative if path.exists()]
+    def is_included(name: str) -> bool:
+        return any((root / name).is_relative_to(path) for path in result)
+
+    diff = _git(root, "git diff-index -z --name-status --find-renames --diff-filter=R {}", tree)
+    fields = diff.stdout.split("\0")  # the status, the old name and the new name of each file
+    for old, new in zip(fields[1::3], fields[2::3], strict=True):
+        is_manifest = new.endswith((".yaml", ".yml", ".json"))
+        if is_manifest and is_included(new) and not is_included(old):
+            result.append(root / old)
+    return result
+
+
+def _check_out(tree: str, root: Path, copy: Path, *, index: Path) -> None:
+    """Writes the files of a tree to ``copy``. It uses a separate index file, so the user's does not change."""
+    env = {**os.environ, "GIT_INDEX_FILE": str(index), "GIT_LFS_SKIP_SMUDGE": "1"}
+    _git(
+        root,
+        "git -c core.sparseCheckout=false -c core.splitIndex=false read-tree {}",
+        tree,
+        env=env,
+    )
+    _git(root, "git checkout-index --all --prefix={}", f"{copy}/", env=env)
+
+
+def _copy_chart_archives(root: Path, copy: Path) -> None:
+    """Copies the untracked archives that `helm dependency build` downloaded. A chart is not rendered without them."""
+    listed = _git(root, "git ls-files -z --others {}", "*charts/*.tgz")
+    for archive in listed.stdout.split("\0"):
+        if not archive:
+            continue
+
+        target = copy / archive
+        chart = target.parent.with_name("Chart.yaml")
+        if chart.is_file() and not os.path.lexists(target):
+            target.parent.mkdir(exist_ok=True)
+            shutil.copyfile(root / archive, target)
 
 
 def _git(

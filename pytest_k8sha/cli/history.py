@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,7 +15,8 @@ from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fault_table.table import FaultTable
+    from pytest_k8sha.reports.fault_table.commands import Command
+    from pytest_k8sha.reports.fault_table.table import Cell, FaultTable
     from pytest_k8sha.reports.history.model import History
     from pytest_k8sha.reports.history.nights import Sources
 
@@ -23,6 +24,9 @@ STORE = "k8sha-records"
 TRIALS = "k8sha-trials"
 SERVICES = 20
 """The maximum rows of the table of service by fault with ``--details``."""
+
+_Section = tuple[str, list[str]]
+"""A sentence and the list that follows it. Either may be empty."""
 
 
 @click.command("history", context_settings={"show_default": True})
@@ -104,10 +108,12 @@ def history(
         console.dump({"page": str(path), **json_export.as_json(result)})
         return
 
-    filters = commands.options(team=team, namespace=namespace, exceptions=exceptions)
-    _show(
-        result, commands.command("k8sha history --details {} {}", records, filters), details=details
-    )
+    if details:
+        _show_details(result)
+    else:
+        filters = commands.options(team=team, namespace=namespace, exceptions=exceptions)
+        _show_screen(result, commands.command("k8sha history --details {} {}", records, filters))
+
     console.say(f"history: {path}")
 
 
@@ -134,145 +140,171 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
     return sources
 
 
-def _show(result: History, command: str, *, details: bool) -> None:
-    """``command`` prints the details."""
-    from pytest_k8sha.reports.history import text
+def _show_details(result: History) -> None:
+    """Prints every list, the open problems by team, and the table of service by fault."""
+    lines = _opening(result)
+    for heading, entries in _changes(result):
+        lines += [heading, *entries]
+    lines += _warnings(result)
+
+    console.say("\n".join(one_line(line) for line in lines if line))
+    _show_teams(result)
+    _show_faults(result.faults)
+
+
+def _show_screen(result: History, command: str) -> None:
+    """Prints as much as fits one screen. ``command`` prints the details."""
     from pytest_k8sha.reports.screen import Part, cut, fit, listing
     from pytest_k8sha.reports.terminal import ROWS
 
-    opening = [
-        f"{text.headline(result)}. {text.period(result)}",
-        *text.warnings(result),
-        text.states(result),
-    ]
-    sections: list[tuple[str, list[str]]] = [*((line, []) for line in opening), *_changes(result)]
-    warnings = [f"warning: {note}" for note in result.notes]
-    if details:
-        lines = [line for heading, entries in sections for line in (heading, *entries) if line]
-        console.say("\n".join(map(one_line, [*lines, *warnings])))
-        _show_teams(result)
-        _show_faults(result.faults)
-        return
+    sections: list[_Section] = [(line, []) for line in _opening(result)]
+    sections.append((_team_counts(result), []))
+    sections += _changes(result)
+    sections.append((_fault_counts(result.faults), []))
+    sections.append(("", _warnings(result)))
 
-    teams = Counter(text.team(case.team) for case in result.open).most_common()
-    sections.insert(
-        len(opening),
-        (f"By team: {', '.join(f'{t} {n:,}' for t, n in teams)}" if teams[1:] else "", []),
-    )
     parts = []
-    for heading, entries in [*sections, (_fault_counts(result.faults), []), ("", warnings)]:
-        parts += [Part([(-1, [cut(heading, 2)] if heading else [])]), listing(entries, command)]
+    for heading, entries in sections:
+        heading_lines = [cut(heading, 2)] if heading else []
+        parts.append(Part([(-1, heading_lines)]))
+        parts.append(listing(entries, command))
+    parts.append(Part([(-1, [f"details: {command}"])]))
 
-    console.say("\n".join(fit([*parts, Part([(-1, [f"details: {command}"])])], ROWS - 2)))
+    console.say("\n".join(fit(parts, ROWS - 2)))
+
+
+def _opening(result: History) -> list[str]:
+    from pytest_k8sha.reports.history import text
+
+    headline = f"{text.headline(result)}. {text.period(result)}"
+    return [headline, *text.warnings(result), text.states(result)]
+
+
+def _warnings(result: History) -> list[str]:
+    return [f"warning: {note}" for note in result.notes]
+
+
+def _team_counts(result: History) -> str:
+    """Returns the number of open problems of each team. Empty unless there are several teams."""
+    from pytest_k8sha.reports.history import text
+
+    counts = Counter(text.team(case.team) for case in result.open)
+    if len(counts) < 2:
+        return ""
+    return "By team: " + ", ".join(f"{team} {count:,}" for team, count in counts.most_common())
 
 
 def _show_teams(result: History) -> None:
+    """Prints the table of open problems by team and severity."""
     from pytest_k8sha.reports.history import text
 
-    if result.open:
-        severities = result.severities
-        teams = {
-            name: [case for case in result.open if case.team == name] for name in result.team_names
-        }
-        rows = [
-            [
-                one_line(text.team(name)),
-                len(cases),
-                *(sum(case.severity == s for case in cases) for s in severities),
-            ]
-            for name, cases in teams.items()
-        ]
-        console.table(["team", "open", *(name or "unrated" for name in severities)], rows)
+    if not result.open:
+        return
+
+    severities = result.severities
+    rows = []
+    for team in result.team_names:
+        counts = Counter(case.severity for case in result.open if case.team == team)
+        by_severity = [counts[severity] for severity in severities]
+        rows.append([one_line(text.team(team)), counts.total(), *by_severity])
+
+    headings = [severity or "unrated" for severity in severities]
+    console.table(["team", "open", *headings], rows)
 
 
-def _changes(result: History) -> Iterator[tuple[str, list[str]]]:
-    """Yields sentences, each with the list that follows it."""
+def _changes(result: History) -> Iterator[_Section]:
+    """Yields what changed in the last night, and the exceptions that expire."""
     from pytest_k8sha.reports.history import text
     from pytest_k8sha.reports.labels import plural
 
     if result.nights:
-        yield text.changes(result), [f"new: {case.title} ({case.cluster})" for case in result.new]
-        yield (
-            "",
-            [
-                f"worse: {case.title} ({case.reason})"
-                for case in result.open
-                if case.state == "worse"
-            ],
-        )
-        yield (
-            "",
-            [
-                f"{case.state}: {case.title} ({case.cluster}; {text.duration(case)})"
-                for case in result.fixed
-            ],
-        )
+        new = [f"new: {case.title} ({case.cluster})" for case in result.new]
+        yield text.changes(result), new
+
+        worse = [case for case in result.open if case.state == "worse"]
+        yield "", [f"worse: {case.title} ({case.reason})" for case in worse]
+
+        fixed = [
+            f"{case.state}: {case.title} ({case.cluster}; {text.duration(case)})"
+            for case in result.fixed
+        ]
+        yield "", fixed
         yield text.time_to_fix(result.fix_times()[0]), []
 
     if result.exceptions_file:
         count = plural(len(result.expiring), "exception")
-        heading = f"{count} expired or expiring within {plural(result.expiry_days, 'day')} ({result.exceptions_file})."
-        yield (
-            heading,
-            [f"{e.label}: {e.rule.label} ({e.rule.owner or 'no owner'})" for e in result.expiring],
-        )
+        period = plural(result.expiry_days, "day")
+        entries = []
+        for entry in result.expiring:
+            entries.append(f"{entry.label}: {entry.rule.label} ({entry.rule.owner or 'no owner'})")
+        yield f"{count} expired or expiring within {period} ({result.exceptions_file}).", entries
 
 
 def _fault_counts(table: FaultTable) -> str:
     if not table.rows:
         return "No record names a workload, so there is no table of service by fault."
-    proved, failed = (
-        sum(any(c.state == state for c in row.cells) for row in table.rows)
-        for state in ("proved", "failed")
-    )
-    return f"Real faults: {proved:,} of {len(table.rows):,} services survived one, and {failed:,} failed in one."
+
+    services: Counter[str] = Counter()
+    for row in table.rows:
+        services.update({cell.state for cell in row.cells})
+
+    survived = f"{services['proved']:,} of {len(table.rows):,} services survived one"
+    return f"Real faults: {survived}, and {services['failed']:,} failed in one."
 
 
 def _show_faults(table: FaultTable) -> None:
+    """Prints the table of service by fault. Its cells refer to runs as (r1) and to commands as [1], which follow it."""
     console.say(_fault_counts(table))
     numbers = table.commands(SERVICES)
-    runs = dict[tuple[str, str, str], str]()
+    runs: dict[tuple[str, str, str], str] = {}
     rows = []
     for row in table.rows[:SERVICES]:
         cells = []
         for cell in row.cells:
-            parts = ["never"]
-            evidence = cell.evidence
-            if evidence:
-                key = evidence.source, evidence.run, evidence.detail if evidence.passed else ""
-                date = f"{evidence.time:%Y-%m-%d} {runs.setdefault(key, f'(r{len(runs) + 1})')}"
-                parts = [date if evidence.passed else f"FAILED {date}"]
+            text = _last_evidence(cell, runs)
+            cells.append(f"{text} [{numbers[cell.command]}]" if cell.command else text)
 
-            cells.append(
-                " ".join([*parts, f"[{numbers[cell.command]}]"] if cell.command else parts)
-            )
-
-        rows.append(
-            [one_line(row.cluster), f"{row.workload.namespace}/{row.workload.name}", *cells]
-        )
+        service = f"{row.workload.namespace}/{row.workload.name}"
+        rows.append([one_line(row.cluster), service, *cells])
 
     if rows:
         console.table(["cluster", "service", *table.faults], rows)
 
     for (source, run, detail), label in runs.items():
-        console.say(one_line(f"{label} {source}, {run}{f' ({detail})' if detail else ''}"))
+        suffix = f" ({detail})" if detail else ""
+        console.say(one_line(f"{label} {source}, {run}{suffix}"))
 
+    _show_commands(numbers)
+    omitted = len(table.rows) - SERVICES
+    if omitted > 0:
+        console.say(f"{omitted:,} more services: see the page, or use --team or --namespace.")
+
+    for note in table.notes:
+        console.say(one_line(note))
+
+
+def _last_evidence(cell: Cell, runs: dict[tuple[str, str, str], str]) -> str:
+    """Returns the date and the label of the run that a cell rests on. Adds a new label to ``runs``."""
+    evidence = cell.evidence
+    if not evidence:
+        return "never"
+
+    detail = evidence.detail if evidence.passed else ""
+    label = runs.setdefault((evidence.source, evidence.run, detail), f"(r{len(runs) + 1})")
+    date = f"{evidence.time:%Y-%m-%d} {label}"
+    return date if evidence.passed else f"FAILED {date}"
+
+
+def _show_commands(numbers: Mapping[Command, int]) -> None:
+    """Prints the numbered commands, and each of their notes once."""
     if numbers:
         console.say("These commands fill the cells. They inject real faults:")
 
     notes: dict[str, list[str]] = {}
     for command, number in numbers.items():
         console.say(one_line(f"[{number}] {command.text}"))
-        notes.setdefault(command.note, []).append(str(number))
+        if command.note:
+            notes.setdefault(command.note, []).append(str(number))
 
     for note, labels in notes.items():
-        if note:
-            console.say(f"[{', '.join(labels)}] {note}")
-
-    if table.rows[SERVICES:]:
-        console.say(
-            f"{len(table.rows) - SERVICES:,} more services: see the page, or use --team or --namespace."
-        )
-
-    for note in table.notes:
-        console.say(one_line(note))
+        console.say(f"[{', '.join(labels)}] {note}")

@@ -198,12 +198,20 @@ def _joined(paths: Paths) -> str:
 
 
 def _lint_arguments(sources: list[Paths]) -> str:
-    """Names the top-level files and folders with manifests. CI splits the arguments at spaces. Empty without any."""
-    names = sorted({(*path.parts, ".")[0] for paths in sources for path in paths} - {".."})
-    is_plain = all(re.fullmatch(r"\w[\w.-]*", name) for name in names)
+    """Returns the arguments of `k8sha lint`: the top-level files and folders with manifests. Empty without any."""
+    names = set()
+    for paths in sources:
+        for path in paths:
+            names.add(path.parts[0] if path.parts else ".")
+
+    names.discard("..")  # outside the repository
     if not names:
         return ""
-    return f"{' '.join(names) if is_plain else '.'} --fail-on broken"
+
+    # CI splits the arguments at spaces, so an unusual name cannot be passed.
+    if all(re.fullmatch(r"\w[\w.-]*", name) for name in names):
+        return f"{' '.join(sorted(names))} --fail-on broken"
+    return ". --fail-on broken"
 
 
 def _workflow(system: str, requirement: str, lint: str) -> Mapping[Path, str]:

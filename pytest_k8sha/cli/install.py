@@ -132,7 +132,10 @@ def install(
         options.read_exceptions(exceptions)
 
     identities = mapping.impersonated(mapping.read(tenants)) if tenants else {}
+    rules = [rule for _, rule in permissions.rules(suites, identities, secrets=secrets)]
     paths = [(FLEET, fleet), (TENANTS, tenants), (options.EXCEPTIONS.name, exceptions)]
+    paths += [(path.name, path) for path in further_files]
+
     installation = Installation(
         image=image,
         schedule=schedule,
@@ -140,15 +143,16 @@ def install(
         name=name,
         namespace=namespace,
         cluster=cluster_name,
-        rules=[rule for _, rule in permissions.rules(suites, identities, secrets=secrets)],
+        rules=rules,
         bucket=bucket or "",
         shards=shards,
         metrics_port=metrics_port or 0,
         args=[*options.split(suite), *_nightly_arguments()],
-        files=_files([*paths, *((path.name, path) for path in further_files)]),
+        files=_files(paths),
         openshift=openshift,
     )
-    # shared parts would become YAML anchors.
+
+    # The round trip copies the parts that objects share, which would become YAML anchors.
     objects = json.loads(json.dumps(list(installation.objects())))
     console.say(
         yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip()

@@ -146,9 +146,14 @@ def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool
             raise UsageError("no kept cluster has this name", value=name, allowed=kept)
 
     to_delete = list(kept) if everything else list(dict.fromkeys(names))
-    used = {name: runs for name in to_delete if (runs := users(provisioner.settings, name))}
-    if used and not force:
-        message = "; ".join(f"{name} is used by {', '.join(runs)}" for name, runs in used.items())
+    uses = []
+    for name in to_delete:
+        runs = users(provisioner.settings, name)
+        if runs:
+            uses.append(f"{name} is used by {', '.join(runs)}")
+
+    if uses and not force:
+        message = "; ".join(uses)
         if as_json or not sys.stdin.isatty():
             raise UsageError(message, remedy="wait until the run ends, or give --force")
         click.confirm(f"{message}. Delete it anyway?", abort=True, err=True)

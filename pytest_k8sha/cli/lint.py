@@ -100,7 +100,7 @@ def lint(
     finding fails, 5 when there are manifests and none could be checked, else 0.
     """
     from pytest_k8sha.core import garbage_collection
-    from pytest_k8sha.rules.lint import fixes, unrendered
+    from pytest_k8sha.rules.lint import fixes
 
     has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
     if fix and has_pipe:
@@ -119,12 +119,7 @@ def lint(
             remedy="add --since REVISION or --baseline FILE",
         )
 
-    # A file with the default name may be a manifest, such as Kyverno's PolicyExceptions.
-    has_default = options.EXCEPTIONS.exists() and not unrendered.KIND.search(
-        unrendered.text_of(options.EXCEPTIONS)
-    )
-    _, rules = ((exceptions or has_default) and options.read_exceptions(exceptions)) or (None, [])
-
+    rules = _read_rules(exceptions)
     counted = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
     run = partial(run_linter, paths, namespace, strict=strict, test_data=counted == "error")
 
@@ -132,17 +127,19 @@ def lint(
         result = run()
         fixed: list[LintFinding] = []
         # A fixed object may have more findings.
-        while fix and (
-            written := fixes.write(_classify(replace(result, notes=[]), rules).findings)
-        ):
+        while fix:
+            classified = _classify(replace(result, notes=[]), rules)
+            written = fixes.write(classified.findings)
+            if not written:
+                break
             fixed += written
             result = run()
 
         result.fail_on = counted
         result.compared = bool(baseline or since)
-        earlier = (
-            _earlier(result, baseline, str(since), paths, namespace) if result.compared else None
-        )
+        earlier = None
+        if result.compared:
+            earlier = _earlier(result, baseline, str(since), paths, namespace)
         if earlier:
             result.findings += result.renderings.regressions(earlier.renderable)
         # The default starts faster without the reports.
@@ -151,11 +148,26 @@ def lint(
         if earlier:
             earlier.mark_new(result)
 
-        _show(result.merged() if format_ in {"text", "sarif"} else result, fixed, format_)
+        shown = result.merged() if format_ in {"text", "sarif"} else result
+        _show(shown, fixed, format_)
         # Otherwise the collector scans all documents once, just before the command ends.
         gc.freeze()
 
     ctx.exit(result.exit_code)
+
+
+def _read_rules(exceptions: Path | None) -> list[Rule]:
+    """Returns the exceptions of the given file, else of the default one."""
+    from pytest_k8sha.rules.lint import unrendered
+
+    if not exceptions:
+        default = options.EXCEPTIONS
+        # A file with the default name may be a manifest, such as Kyverno's PolicyExceptions.
+        if not default.exists() or unrendered.KIND.search(unrendered.text_of(default)):
+            return []
+
+    _, rules = options.read_exceptions(exceptions) or (None, [])
+    return rules
 
 
 def run_linter(
@@ -215,8 +227,10 @@ def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
         from pytest_k8sha.reports import openreports
 
         console.dump(openreports.of_lint(result))
+    elif format_ == "sarif":
+        console.dump(output.sarif(result))
     elif format_ != "text":
-        console.dump(output.sarif(result) if format_ == "sarif" else output.as_dict(result, fixed))
+        console.dump(output.as_dict(result, fixed))
     elif result.is_gate:
         from pytest_k8sha.reports.lint import text
 

@@ -1,4 +1,9 @@
-"""``k8sha nightly``: a read-only run of each cluster, compared with earlier nights."""
+"""``k8sha nightly``: a read-only run of each cluster, compared with earlier nights.
+
+Each shard checks its clusters and stores their records. The reporting process waits for all shards, writes the reports,
+notifies the receivers and publishes the metrics. Without ``--shard``, one process does both. An error while reporting
+does not end it: the error is collected, the receivers are told, and the exit code is 3.
+"""
 
 from __future__ import annotations
 
@@ -171,10 +176,8 @@ def nightly(
         of_teams = team_receivers.read(notify_team)
         if push:
             http_request.checked(push)
-        if listen and not (
-            re.fullmatch(r"[^:]*:\d+", listen) and int(listen.rpartition(":")[2]) < 65536
-        ):
-            raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
+        if listen:
+            _check_listen_address(listen)
 
         plugin_options = k8sha_options(team_label=team_label, check_registry=check_registry)
         if whatif:
@@ -190,16 +193,15 @@ def nightly(
 
         if index < shards:
             with console.working("checking the clusters") as progress:
-                progress(
-                    f"night {tonight.name}: checking {', '.join(tonight.clusters_of(index)) or 'no cluster'}"
-                )
+                own_clusters = ", ".join(tonight.clusters_of(index)) or "no cluster"
+                progress(f"night {tonight.name}: checking {own_clusters}")
                 tonight.observe(index, observer, parallel=parallel, progress=progress)
         if not reporting:
             return
 
-        dead = tonight.await_shards(
-            silence=silence, timeout=silence + timeout * len(tonight.clusters_of(0))
-        )
+        # The first shard has the most clusters.
+        longest_wait = silence + timeout * len(tonight.clusters_of(0))
+        dead = tonight.await_shards(silence=silence, timeout=longest_wait)
         folder = out
         paths = {}
         if not failures.errors:
@@ -223,16 +225,11 @@ def nightly(
                 _write_reports(outcome, folder, team_pages=team_pages)
 
         with failures.collected():
-            _show(
-                outcome,
-                out,
-                recorded_run.arguments([out], exceptions, team, namespace),
-                details=details,
-            )
+            arguments = recorded_run.arguments([out], exceptions, team, namespace)
+            _show(outcome, out, arguments, details=details)
 
-        link, team_link = (
-            (text or "").replace("{night}", tonight.name) for text in (link, team_link)
-        )
+        link = (link or "").replace("{night}", tonight.name)
+        team_link = (team_link or "").replace("{night}", tonight.name)
         only_teams = bool(of_teams) and not receivers
         early_errors = bool(failures.errors)
         delivered = only_teams or _notify(outcome, receivers, link)
@@ -248,23 +245,31 @@ def nightly(
             failures.errors.append(
                 f"these teams were not notified: {', '.join(unnotified)}; the log has the reason"
             )
+        # The notification above has the errors that came before it.
         if failures.errors and not early_errors:
             failures.notify()
 
         console.note(history.write_page(tonight.store, accepted))
-        text = metrics.exposition(outcome, delivered=delivered) if listen else ""
         with ExitStack() as server:
-            port = server.enter_context(metrics.serving(listen, text)) if listen else None
+            port = None
+            if listen:
+                text = metrics.exposition(outcome, delivered=delivered)
+                port = server.enter_context(metrics.serving(listen, text))
+
             stack.close()  # SIGTERM is no failure from here on
             if port:
                 console.note(f"serving /metrics on port {port} for {linger:g} s")
                 clock.pause(linger)
 
-    sys.exit(
-        int(outcome.fails(fail_on))
-        if delivered and not failures.errors
-        else EnvironmentFailure.exit_code
-    )
+    if failures.errors or not delivered:
+        sys.exit(EnvironmentFailure.exit_code)
+    sys.exit(1 if outcome.fails(fail_on) else 0)
+
+
+def _check_listen_address(address: str) -> None:
+    match = re.fullmatch(r"[^:]*:(\d+)", address)
+    if not match or int(match[1]) > 65535:
+        raise UsageError("--listen takes [HOST]:PORT", value=address, remedy="e.g. :9464")
 
 
 def _observer(
@@ -350,6 +355,7 @@ def _is_complete(record: Path) -> bool:
 
 
 def _shard(text: str | None, night: str | None) -> tuple[int, int]:
+    """Parses ``--shard`` into the index of this shard and the number of shards that check clusters."""
     if text is None:
         return 0, 1
 

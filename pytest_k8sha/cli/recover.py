@@ -31,7 +31,7 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     from pytest_k8sha.suites.undo_handlers import WAYS
 
     with console.working("looking for runs that were killed") as progress:
-        runs = _drills(progress, dry_run=dry_run)
+        runs = _recover_drills(progress, dry_run=dry_run)
         runs += clean_up(
             Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS
         )
@@ -41,47 +41,51 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
         )
 
     remains = sum(len(run.remains) for run in (*runs, files))
+    has_files = bool(files.removed or files.remains)
     if as_json:
         document = {"runs": [run.as_dict() for run in runs], "dry_run": dry_run, "remains": remains}
-        console.dump(
-            document
-            | ({"temporary_files": files.as_dict()} if files.removed or files.remains else {})
-        )
+        if has_files:
+            document["temporary_files"] = files.as_dict()
+        console.dump(document)
     else:
-        runs += [files] if files.removed or files.remains else []
-        verb = "would be removed" if dry_run else "removed"
-        for run in runs:
-            if run.running:
-                console.say(f"{run.run}: still running, not touched")
-                continue
-
-            console.say(f"{run.run}: {len(run.removed)} {verb}, {len(run.remains)} remain")
-            for text in run.removed:
-                console.say(f"  {verb}: {text}")
-
-            for text in run.remains:
-                console.say(f"  remains: {text}")
-
-        if not runs:
-            console.say("no killed run left anything behind")
+        if has_files:
+            runs.append(files)
+        _show(runs, dry_run=dry_run)
 
     if remains:
         click.get_current_context().exit(3)
 
 
-def _drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
+def _recover_drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
+    """Rolls back the drills whose process was killed."""
     from pytest_k8sha.clusters.recover import Recovered
     from pytest_k8sha.drills.checkpoint import Checkpoint
 
     killed = [checkpoint for checkpoint in Checkpoint.all() if not checkpoint.owner.alive]
-    if dry_run or not killed:
-        return [
-            Recovered(
-                f"drill {c.id}", removed=[f"the changes of step {step}" for step in c.rollbacks]
-            )
-            for c in killed
-        ]
+    recovered = []
+    for checkpoint in killed:
+        if dry_run:
+            changes = [f"the changes of step {step}" for step in checkpoint.rollbacks]
+            recovered.append(Recovered(f"drill {checkpoint.id}", removed=changes))
+        else:
+            from pytest_k8sha.drills import recovery
 
-    from pytest_k8sha.drills import recovery
+            recovered.append(recovery.recover(checkpoint, progress))
+    return recovered
 
-    return [recovery.recover(checkpoint, progress) for checkpoint in killed]
+
+def _show(runs: list[Recovered], *, dry_run: bool) -> None:
+    verb = "would be removed" if dry_run else "removed"
+    for run in runs:
+        if run.running:
+            console.say(f"{run.run}: still running, not touched")
+            continue
+
+        console.say(f"{run.run}: {len(run.removed)} {verb}, {len(run.remains)} remain")
+        for text in run.removed:
+            console.say(f"  {verb}: {text}")
+        for text in run.remains:
+            console.say(f"  remains: {text}")
+
+    if not runs:
+        console.say("no killed run left anything behind")

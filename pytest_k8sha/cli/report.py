@@ -69,16 +69,15 @@ def report(
     code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
     """
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import as_json as data
     from pytest_k8sha.reports import drill, exports, html, load, make, pdf, screen, teams, terminal
     from pytest_k8sha.reports.compare import compare
     from pytest_k8sha.reports.exceptions import apply
 
-    current_files = list(dict.fromkeys(file for path in records for file in files(path)))
-    earlier_files = list(dict.fromkeys(file for path in earlier for file in files(path)))
+    current_files = _record_files(records)
+    earlier_files = _record_files(earlier)
     if with_pdf:
-        pdf.browser()
+        pdf.browser()  # without one, it raises before anything is written
 
     result = drill.load(current_files)
     if result:
@@ -105,26 +104,28 @@ def report(
             "--controls applies to the report of a drill, and the records contain no drill"
         )
 
-    rules = options.read_exceptions(exceptions)
+    exceptions_file = options.read_exceptions(exceptions)
     model = teams.select(load(current_files), team, namespace)
     earlier_model = load(earlier_files) if earlier_files else None
-    accepted = apply(model, rules[1], str(rules[0])) if rules else None
-    page = make(
-        current_files,
-        out or current_files[0].parent,
-        model=model,
-        earlier=earlier_files,
-        exceptions=accepted,
-    )
+    accepted = None
+    if exceptions_file:
+        path, rules = exceptions_file
+        accepted = apply(model, rules, str(path))
+
+    folder = out or current_files[0].parent
+    page = make(current_files, folder, model=model, earlier=earlier_files, exceptions=accepted)
     exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
     printed = {}
     if with_pdf:
-        summary_page = html.render_summary(
-            model, compare(model, earlier_model) if earlier_model else None
-        )
-        printed["pdf"] = str(pdf.write(summary_page, page.with_name("report.pdf")).resolve())
+        comparison = compare(model, earlier_model) if earlier_model else None
+        summary_page = html.render_summary(model, comparison)
+        pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
+        printed["pdf"] = str(pdf_file.resolve())
 
-    digests = [*model.digests, *(earlier_model.digests if earlier_model else ())]
+    digests = list(model.digests)
+    if earlier_model:
+        digests += earlier_model.digests
+
     if as_json:
         damaged_records.warn(digests)
         console.dump(
@@ -142,10 +143,20 @@ def report(
     closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
     arguments = recorded_run.arguments(records, exceptions, team, namespace)
     overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
-    for line in (
-        overview.details() if details else overview.lines(terminal.ROWS - screen.rows(warnings))
-    ):
+    free_rows = terminal.ROWS - screen.rows(warnings)
+    lines = overview.details() if details else overview.lines(free_rows)
+    for line in lines:
         console.say(line)
+
+
+def _record_files(paths: tuple[Path, ...]) -> list[Path]:
+    """Returns the records that the paths name or hold, each once."""
+    from pytest_k8sha.core.safety.hash_chain import files
+
+    records = []
+    for path in paths:
+        records += files(path)
+    return list(dict.fromkeys(records))
 
 
 def _drill_report(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,8 @@ from pytest_k8sha.core.model import ObjectRef
 Manifest = dict[str, Any]
 Paths = tuple[Path, ...]
 """Paths that are applied together."""
+_Contents = dict[Path, list[Manifest]]
+"""The objects in each YAML file. A file with anything else has none."""
 
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
 
@@ -57,31 +59,36 @@ class Repository:
     def at(cls, root: Path) -> Repository:
         """Scans the folder without running any external program."""
         repository = cls(root)
-        kustomizations = list[Path]()
-        charts = list[Path]()
-        files = list[Path]()
-        for name, folders, names in os.walk(root):
-            folder = Path(name)
-            folders[:] = sorted(f for f in folders if f not in SKIPPED and not f.startswith("."))
-            if any(file in names for file in DOCKERFILES):
+        kustomizations: list[Paths] = []
+        charts: list[Paths] = []
+        files: list[Path] = []
+        for path, subfolders, names in os.walk(root):
+            folder = Path(path)
+            subfolders[:] = sorted(name for name in subfolders if _is_searched(name))
+            if any(name in names for name in DOCKERFILES):
                 repository.dockerfiles.append(folder.relative_to(root))
-            if CHART in names:
-                charts.append(folder)
-                # templates are not manifests, and subcharts are applied with the chart.
-                folders.clear()
-            elif kustomization := next(
-                (folder / file for file in KUSTOMIZATIONS if file in names), None
-            ):
-                if "kind: Component" not in kustomization.read_text(errors="replace"):
-                    kustomizations.append(folder)
-            else:
-                files += [folder / file for file in names if Path(file).suffix.lower() in SUFFIXES]
 
-        plain = [] if kustomizations else _plain(root, files)
-        for group in ([(path,) for path in kustomizations], plain, [(path,) for path in charts]):
-            relative = [tuple(path.relative_to(root) for path in paths) for paths in group]
-            repository.sources += sorted(relative, key=_suitability)
+            kustomization_files = [folder / name for name in KUSTOMIZATIONS if name in names]
+            if CHART in names:
+                charts.append((folder,))
+                # Templates are not manifests, and subcharts are applied with the chart.
+                subfolders.clear()
+            elif kustomization_files:
+                # A Component is only a part of other kustomizations.
+                if "kind: Component" not in kustomization_files[0].read_text(errors="replace"):
+                    kustomizations.append((folder,))
+            else:
+                files += [folder / name for name in names if Path(name).suffix.lower() in SUFFIXES]
+
+        repository._add_sources(kustomizations or _plain_sources(root, files))
+        repository._add_sources(charts)
         return repository
+
+    def _add_sources(self, sources: list[Paths]) -> None:
+        relative = []
+        for paths in sources:
+            relative.append(tuple(path.relative_to(self.root) for path in paths))
+        self.sources += sorted(relative, key=_suitability)
 
     def objects(self, source: Paths) -> list[Manifest]:
         """Returns the objects of a source. Raises `FileProblems`, and the errors of kustomize and helm."""
@@ -93,34 +100,40 @@ class Repository:
         An image counts if it has a folder's name. With a single Dockerfile, the only image also counts if its container
         or workload has the same name. Any other image may be a public one.
         """
-        names = list(dict.fromkeys(map(images.repository, images.named_in(objects))))
-        containers = [
-            container
-            for manifest in objects
-            for container in images.containers(manifest.get("spec"))
-        ]
-        workload_names = {c.get("name") for c in containers} | {
-            w["metadata"]["name"] for w in workloads(objects)
-        }
+        # Each image without its tag, and the last part of its path.
+        short_names = {}
+        for image in images.named_in(objects):
+            name = images.repository(image)
+            short_names[name] = name.rpartition("/")[2]
+
+        own_names = {container.get("name") for container in _containers(objects)}
+        own_names |= {workload["metadata"]["name"] for workload in workloads(objects)}
+        is_single = len(short_names) == len(self.dockerfiles) == 1
+
         built: dict[str, Path] = {}
         for folder in self.dockerfiles:
             folder_name = (self.root.resolve() / folder).name.lower()
-            matching = [name for name in names if name.rpartition("/")[2] == folder_name]
-            is_single = len(names) == len(self.dockerfiles) == 1
-            if not matching and is_single and names[0].rpartition("/")[2] in workload_names:
-                matching = names
-            built |= dict.fromkeys(matching, folder)
+            for name, short_name in short_names.items():
+                if short_name == folder_name or (is_single and short_name in own_names):
+                    built[name] = folder
         return built
 
     def always_pulled(self, objects: list[Manifest], built: Collection[str]) -> list[str]:
         """Returns the locally built images that a container uses with ``imagePullPolicy: Always``."""
-        containers = [
-            container
-            for manifest in objects
-            for container in images.containers(manifest.get("spec"))
-        ]
-        always = {c["image"] for c in containers if c.get("imagePullPolicy") == "Always"}
+        always = set()
+        for container in _containers(objects):
+            if container.get("imagePullPolicy") == "Always":
+                always.add(container["image"])
         return sorted(image for image in always if images.repository(image) in built)
+
+
+def _is_searched(folder_name: str) -> bool:
+    return folder_name not in SKIPPED and not folder_name.startswith(".")
+
+
+def _containers(objects: list[Manifest]) -> Iterator[Mapping[str, Any]]:
+    for manifest in objects:
+        yield from images.containers(manifest.get("spec"))
 
 
 def workloads(objects: list[Manifest]) -> list[Manifest]:
@@ -133,41 +146,60 @@ def workloads(objects: list[Manifest]) -> list[Manifest]:
 
 
 def _suitability(paths: Paths) -> tuple[int, int, str]:
-    folder = paths[0].parent if paths[0].suffix.lower() in SUFFIXES else paths[0]
+    """The sort key of a source: by the variant that its folder is named after, then by its depth."""
+    first = paths[0]
+    folder = first.parent if first.suffix.lower() in SUFFIXES else first
     name = folder.name.lower()
-    variant = PREFERRED.index(name) if name in PREFERRED else len(PREFERRED) + (name in LAST)
-    return variant, len(folder.parts), str(paths[0])
+    if name in PREFERRED:
+        variant = PREFERRED.index(name)
+    elif name in LAST:
+        variant = len(PREFERRED) + 1
+    else:
+        variant = len(PREFERRED)
+    return variant, len(folder.parts), str(first)
 
 
-def _plain(root: Path, files: list[Path]) -> list[Paths]:
+def _plain_sources(root: Path, files: list[Path]) -> list[Paths]:
     """Returns the topmost folders that hold only manifests, with no duplicate object and at least one workload. For a
     folder that also has other files, returns its manifests."""
     contents = {file: _manifests(file) for file in files}
-
-    def distinct(chosen: Iterable[Path]) -> bool:
-        objects = [ObjectRef.of(manifest) for file in chosen for manifest in contents[file]]
-        return len(set(objects)) == len(objects)
-
-    def is_applicable(folder: Path) -> bool:
-        below = [file for file in contents if folder in file.parents]
-        return all(contents[file] for file in below) and distinct(below)
-
     sources: list[Paths] = []
+    covered: set[Path] = set()
     for file, objects in contents.items():
-        if not workloads(objects) or any(
-            path in (file, *file.parents) for paths in sources for path in paths
-        ):
-            continue
-
-        topmost = file
-        while topmost.parent != root and is_applicable(topmost.parent):
-            topmost = topmost.parent
-
-        siblings = tuple(
-            other for other in sorted(contents) if other.parent == file.parent and contents[other]
-        )
-        sources.append((topmost,) if topmost != file or not distinct(siblings) else siblings)
+        if workloads(objects) and covered.isdisjoint([file, *file.parents]):
+            source = _source_around(file, root, contents)
+            sources.append(source)
+            covered.update(source)
     return sources
+
+
+def _source_around(file: Path, root: Path, contents: _Contents) -> Paths:
+    """Returns the most that can be applied together with a file: a folder, the manifests next to it, or only itself."""
+    topmost = file
+    while topmost.parent != root and _is_applicable(topmost.parent, contents):
+        topmost = topmost.parent
+    if topmost != file:
+        return (topmost,)
+
+    siblings = sorted(
+        other for other in contents if other.parent == file.parent and contents[other]
+    )
+    if _has_duplicates(siblings, contents):
+        return (file,)
+    return tuple(siblings)
+
+
+def _is_applicable(folder: Path, contents: _Contents) -> bool:
+    below = [file for file in contents if folder in file.parents]
+    return all(contents[file] for file in below) and not _has_duplicates(below, contents)
+
+
+def _has_duplicates(files: Iterable[Path], contents: _Contents) -> bool:
+    """Returns whether the files define an object twice, as the variants for several environments do."""
+    objects = []
+    for file in files:
+        objects += [ObjectRef.of(manifest) for manifest in contents[file]]
+    return len(set(objects)) < len(objects)
 
 
 def _manifests(file: Path) -> list[Manifest]:

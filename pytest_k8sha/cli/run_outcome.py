@@ -116,11 +116,8 @@ class RunOutcome:
 
             # The lines above have the details and the only count.
             if self.reasons and not unproved(self.model):
-                reasons = (
-                    "problems were found"
-                    if self.model.open_failures
-                    else "a check was inconclusive"
-                )
+                has_problems = self.model.open_failures
+                reasons = "problems were found" if has_problems else "a check was inconclusive"
             if not code:
                 return []
             return [f"exit code {code}: {reasons or 'pytest ended with an error'}"]

@@ -187,7 +187,8 @@ def reach(
             raise UsageError(f"cluster {name} has one tenant, and two are needed", value=names[0])
 
         connections = tenant_connections.read(opened_cluster, described)
-        rows += [{"cluster": name, **row} for row in connections.table(source or "", target or "")]
+        table = connections.table(source or "", target or "")
+        rows += [{"cluster": name, **row} for row in table]
         notes += [{"cluster": name, "note": note} for note in connections.notes()]
 
     if as_json:
@@ -195,11 +196,12 @@ def reach(
     else:
         columns = ["cluster", "source", "target", "observed", "port", "pods", "why"]
         headers = ["cluster", "from", "to", "answer", "ports", "pods", "policies"]
-        console.table(headers, [[row[column] for column in columns] for row in rows])
+        console.table(headers, _cells(rows, columns))
         for note in notes:
             console.say(f"{note['cluster']}: {note['note']}")
 
-    click.get_current_context().exit(int(any(row["agrees"] != "yes" for row in rows)))
+    is_isolated = all(row["agrees"] == "yes" for row in rows)
+    click.get_current_context().exit(0 if is_isolated else 1)
 
 
 def written(rows: Sequence[dict[str, Any]]) -> str:
@@ -216,19 +218,18 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
 
 
 def _show(rows: Sequence[dict[str, Any]], costs: Sequence[dict[str, Any]]) -> None:
+    """Prints the usage of each quota, and the costs if there are any."""
     columns = ["cluster", "tenant", "quota", "resource", "used", "hard"]
-    console.table(
-        [*columns, "%", "state"],
-        [[row[key] for key in (*columns, "percent", "state")] for row in rows],
-    )
-    if not costs:
-        return
+    console.table([*columns, "%", "state"], _cells(rows, [*columns, "percent", "state"]))
+    if costs:
+        _show_costs(costs)
 
-    columns = ["cluster", "tenant", "item", "amount", "unit", "price", "hours"]
-    cells = [
-        [*(row[key] for key in columns), f"{row['cost']:.2f} {row['currency']}"] for row in costs
-    ]
-    console.table([*columns, "cost"], cells)
+
+def _show_costs(costs: Sequence[dict[str, Any]]) -> None:
+    columns = ["cluster", "tenant", "item", "amount", "unit", "price", "hours", "cost"]
+    formatted = [row | {"cost": f"{row['cost']:.2f} {row['currency']}"} for row in costs]
+    console.table(columns, _cells(formatted, columns))
+
     totals: dict[tuple[str, str, str], float] = {}
     for row in costs:
         key = (row["cluster"], row["tenant"], row["currency"])
@@ -236,3 +237,8 @@ def _show(rows: Sequence[dict[str, Any]], costs: Sequence[dict[str, Any]]) -> No
 
     for (name, tenant, currency), total in totals.items():
         console.say(f"{tenant} on {name}: {total:.2f} {currency}")
+
+
+def _cells(rows: Sequence[dict[str, Any]], keys: list[str]) -> Iterator[list[Any]]:
+    for row in rows:
+        yield [row[key] for key in keys]

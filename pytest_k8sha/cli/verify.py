@@ -97,25 +97,12 @@ def verify(
         outcome = _verify_record(record, head, length)
         subject = f"{outcome['length']} lines, head {outcome['head']}"
 
-    problems = outcome["problems"]
-    title = f"{'not verified' if problems else 'verified'}: {subject}"
     if as_json:
         console.dump(outcome)
     else:
-        rest = (
-            [f"and {len(problems) - MAX_PROBLEMS:,} more, which --json lists"]
-            if problems[MAX_PROBLEMS:]
-            else []
-        )
-        for line in [
-            title,
-            *(f"  {problem}" for problem in problems[:MAX_PROBLEMS] + rest),
-            *outcome["notes"],
-        ]:
-            # A modified file must not fake the verdict.
-            console.say(line if line.isprintable() else repr(line)[1:-1])
+        _show(subject, outcome["problems"], outcome["notes"])
 
-    if problems:
+    if outcome["problems"]:
         click.get_current_context().exit(1)
 
 
@@ -149,3 +136,16 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
 
     anchor = {"head": verification.head, "length": verification.length}
     return {"whole": not problems, **anchor, "problems": problems, "notes": notes}
+
+
+def _show(subject: str, problems: list[str], notes: list[str]) -> None:
+    verdict = "not verified" if problems else "verified"
+    lines = [f"{verdict}: {subject}"]
+    lines += [f"  {problem}" for problem in problems[:MAX_PROBLEMS]]
+    if len(problems) > MAX_PROBLEMS:
+        lines.append(f"  and {len(problems) - MAX_PROBLEMS:,} more, which --json lists")
+
+    for line in [*lines, *notes]:
+        # A modified file must not fake the verdict with control characters.
+        escaped = line if line.isprintable() else repr(line)[1:-1]
+        console.say(escaped)

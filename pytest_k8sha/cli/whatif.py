@@ -116,8 +116,7 @@ def whatif(
 
 
 def _twin_of(path: Path, question: WhatIf) -> str:
-    """Returns the value of ``--cluster``. The twin has the name of its source, to which exceptions refer. Rehearsals
-    and the checks of restarts only read it, so it needs controllers only for other checks."""
+    """Returns the value of ``--cluster`` for a copy of the cluster in a snapshot."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
     from pytest_k8sha.clusters.spec import NAME
     from pytest_k8sha.whatif.change import manifests
@@ -127,16 +126,18 @@ def _twin_of(path: Path, question: WhatIf) -> str:
             "the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it"
         )
 
+    # The copy has the name of its source, to which exceptions refer.
     source = snapshot_file.check_header(path)
+    name = source if NAME.fullmatch(source) else "snapshot"
+
     objects = manifests.load(question.change, allow_empty=True) if question.change else []
-    schemas = "+".join(
-        sorted(filter(_GROUP.fullmatch, manifests.schema_groups(map(manifests.Key.of, objects))))
-    )
-    controllers = not all(
-        check.startswith(("AVL-STA", "AVL-WIF", "AVL-CHG")) for check in question.checks
-    )
-    twin = f"twin,snapshot={path},schemas={schemas or 'none'},controllers={controllers}"
-    return f"{source if NAME.fullmatch(source) else 'snapshot'}={twin}"
+    groups = manifests.schema_groups(manifests.Key.of(obj) for obj in objects)
+    schemas = "+".join(sorted(group for group in groups if _GROUP.fullmatch(group)))
+
+    # Rehearsals and the checks of restarts only read the copy. Any other check needs its controllers.
+    only_reading = ("AVL-STA", "AVL-WIF", "AVL-CHG")
+    controllers = not all(check.startswith(only_reading) for check in question.checks)
+    return f"{name}=twin,snapshot={path},schemas={schemas or 'none'},controllers={controllers}"
 
 
 def _write_markdown(outcome: RunOutcome, path: Path) -> None:
