@@ -72,10 +72,17 @@ def _resolve_path(item: Any, name: str) -> Path:
 
 
 class Chaos:
-    """The experiments of a test: ``chaos.run(probe)``, or ``with chaos.running() as live:`` for a single one.
+    """Runs the experiments of a test; the value of the fixture `chaos`.
 
     They come from the marker's files, or from specs that the test builds (`pytest_k8sha.faults.chaos.spec.order`,
     `pytest_k8sha.systems.chaos_mesh.build`).
+
+    For example::
+
+        chaos.run(probe)  # each experiment, for its duration
+
+        with chaos.running(probe) as live:  # a single one, during the block
+            live.hold(10)
     """
 
     def __init__(

@@ -66,8 +66,15 @@ def further_cluster(session: Session, beside: str) -> Iterator[Cluster]:
 
 
 class Applier:
-    """``apply(…)``: applies dictionaries, files or folders, and returns the objects from the server. Objects that it
-    created are deleted after the test; changes to existing objects are not reverted."""
+    """Applies manifests for one test; the value of the fixture `apply`.
+
+    The objects that it created are deleted after the test. Changes to existing objects are not reverted.
+
+    For example::
+
+        objects = apply("k8s/", images={"registry.example.com/shop": "shop:dev"})
+        cluster.wait(objects[0])
+    """
 
     def __init__(self, session: Session, cluster: Cluster, request: pytest.FixtureRequest) -> None:
         self._session = session
@@ -169,7 +176,13 @@ def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Pr
 
 
 class Diagnostics:
-    """``diagnostics()`` collects the state of the test's namespaces; ``diagnostics("other")`` that of others."""
+    """Collects the state of namespaces as text by section; the value of the fixture `diagnostics`.
+
+    For example::
+
+        own = diagnostics()  # the namespaces of the test
+        system = diagnostics("kube-system")
+    """
 
     def __init__(self, cluster: Cluster, item: Any) -> None:
         self._cluster = cluster

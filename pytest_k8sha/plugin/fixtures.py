@@ -52,26 +52,56 @@ def _k8sha_target(request: pytest.FixtureRequest, _k8sha: Session) -> str:
 
 @pytest.fixture(scope="session")
 def run(_k8sha: Session) -> Run:
-    """The run: ``id``, ``owner``, ``expires`` and the ``labels`` that everything it creates carries."""
+    """The identity of this run: its ``id``, ``owner`` and ``expires``, and the ``labels`` of everything that it
+    creates.
+
+    For example::
+
+        def test_the_namespace_belongs_to_the_run(cluster, namespace, run):
+            labels = cluster.get(f"namespace/{namespace}")["metadata"]["labels"]
+            assert run.labels.items() <= labels.items()
+    """
     return _k8sha.folder.run
 
 
 @pytest.fixture(scope="session")
 def k8sha_options(_k8sha: Session) -> Options:
-    """The options of the command line and the ini file, with their defaults."""
+    """The plugin's options from the command line and the ini file, with their defaults.
+
+    For example::
+
+        def test_the_selected_namespaces_exist(cluster, k8sha_options):
+            for name in k8sha_options.namespaces:
+                assert cluster.resource("v1", "Namespace").find(name)
+    """
     return _k8sha.options
 
 
 @pytest.fixture(scope="session")
 def fleet(_k8sha: Session) -> Fleet:
-    """All clusters of the run: ``fleet["east"]`` is a `pytest_k8sha.Cluster`."""
+    """All clusters of the run, by name: ``fleet["east"]`` is a `pytest_k8sha.Cluster`. The test runs once.
+
+    For example::
+
+        def test_all_clusters_have_one_version(fleet):
+            versions = {cluster.capabilities.version for cluster in fleet.values()}
+            assert len(versions) == 1
+    """
     return _k8sha.fleet
 
 
 @pytest.fixture(scope="module")
 def fleet_overview(_k8sha: Session) -> Overview:
-    """A read-only overview of all clusters, including unreachable ones. It is read again for each file, because tests
-    in another file may have stopped clusters."""
+    """The status of every cluster, including those that cannot be reached. It only reads.
+
+    It is read again for each file, because tests in another file may have stopped clusters.
+
+    For example::
+
+        def test_every_cluster_responds(fleet_overview):
+            for status in fleet_overview.sights:
+                assert status.answers, f"{status.name}: {status.failure}"
+    """
     from pytest_k8sha.suites.failover.fleet import look
 
     return look(_k8sha.fleet)
@@ -79,13 +109,27 @@ def fleet_overview(_k8sha: Session) -> Overview:
 
 @pytest.fixture(scope="session")
 def federation_plan(_k8sha: Session) -> FederationPlan:
-    """What the clusters of the fleet share (see `k8sha schema federation`); the default plan if no file is given."""
+    """What the clusters of the fleet share, from ``--k8sha-federation``; the default plan if no file is given.
+
+    `k8sha schema federation` lists its keys.
+
+    For example::
+
+        def test_replicas_must_move_within_ten_minutes(federation_plan):
+            assert federation_plan.rto <= 600
+    """
     return _k8sha.federation
 
 
 @pytest.fixture(scope="session")
 def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
-    """The engine of the federation plan, which applies objects to every cluster of the fleet."""
+    """The engine of the federation plan, which applies objects to every cluster of the fleet.
+
+    For example::
+
+        def test_the_engine_reaches_every_cluster(federation_engine, fleet):
+            assert set(federation_engine.members()) == set(fleet)
+    """
     from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine
 
     engine = _k8sha.engines[_k8sha.federation.engine](fleet)
@@ -98,8 +142,19 @@ def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
 def failover(
     _k8sha: Session, fleet: Fleet, tmp_path_factory: pytest.TempPathFactory
 ) -> DrillEnvironment:
-    """The environment of the failover plan (see `k8sha schema failover`). ``failover.mechanism.switch("west")`` moves
-    the service, and `pytest_k8sha.disaster_recovery.failover.scenarios.scenarios` tests that under traffic."""
+    """The clusters and the mechanism of the failover plan. Without a plan, the test is not evaluated.
+
+    ``failover.mechanism.switch("west")`` moves the service, and
+    `pytest_k8sha.disaster_recovery.failover.scenarios.scenarios` tests that under traffic. `k8sha schema failover`
+    lists the keys of the plan.
+
+    For example::
+
+        def test_the_primary_serves_and_a_standby_is_ready(failover):
+            status = failover.mechanism.status()
+            assert status.active == failover.first
+            assert status.ready
+    """
     from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
@@ -114,13 +169,25 @@ def failover(
 
 @pytest.fixture(scope="session")
 def cluster(_k8sha: Session, _k8sha_target: str) -> Cluster:
-    """One cluster, used as its administrator. The test runs once on each selected cluster."""
+    """One cluster, used as its administrator. The test runs once on each selected cluster.
+
+    For example::
+
+        def test_the_cluster_has_nodes(cluster):
+            assert cluster.resource("v1", "Node").list()
+    """
     return _k8sha.cluster(_k8sha_target)
 
 
 @pytest.fixture
 def namespace(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[str]:
-    """The name of a new namespace of this test, ready for pods; it is deleted afterwards."""
+    """The name of a new namespace for this test, ready for pods. It is deleted after the test.
+
+    For example::
+
+        def test_a_new_namespace_has_no_pods(cluster, namespace):
+            assert not cluster.resource("v1", "Pod").list(namespace)
+    """
     from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
 
     yield from fresh_namespace(_k8sha, cluster, request.node)
@@ -128,19 +195,41 @@ def namespace(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest)
 
 @pytest.fixture(scope="session")
 def tenants(_k8sha: Session, cluster: Cluster) -> list[Tenant]:
-    """The tenants of this cluster: those in the fleet file, created once per run, or else two new ones."""
+    """The tenants of this cluster: those in the fleet file, created once per run, or else two new ones.
+
+    For example::
+
+        def test_no_developer_lists_the_nodes(tenants):
+            for tenant in tenants:
+                allowed, reason = tenant.developer.may("list", resource="nodes")
+                assert not allowed, reason
+    """
     return _k8sha.tenants(cluster)
 
 
 @pytest.fixture(scope="session")
 def tenant(tenants: list[Tenant]) -> Tenant:
-    """The first tenant of this cluster."""
+    """The first tenant of this cluster, with its personas ``admin``, ``developer``, ``viewer`` and ``workload``.
+
+    For example::
+
+        def test_viewers_cannot_read_secrets(tenant):
+            allowed, reason = tenant.viewer.may("get", resource="secrets", namespace=tenant.namespace)
+            assert not allowed, reason
+    """
     return tenants[0]
 
 
 @pytest.fixture(scope="session")
 def neighbour(tenants: list[Tenant]) -> Tenant:
-    """The second tenant of this cluster."""
+    """The second tenant of this cluster. If it has only one, the test is not evaluated.
+
+    For example::
+
+        def test_the_neighbours_pods_are_hidden(tenant, neighbour):
+            allowed, reason = tenant.admin.may("list", resource="pods", namespace=neighbour.namespace)
+            assert not allowed, reason
+    """
     if len(tenants) < 2:
         from pytest_k8sha.core.errors import NotEvaluated
 
@@ -153,7 +242,16 @@ def neighbour(tenants: list[Tenant]) -> Tenant:
 
 @pytest.fixture(scope="session")
 def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
-    """The tenants of this cluster that have their own API server; see docs/tenancy-models.md."""
+    """The tenants of this cluster that have their own API server. Without one, the test is not evaluated.
+
+    See docs/tenancy-models.md.
+
+    For example::
+
+        def test_each_guest_has_its_namespace_on_the_host(cluster, guests):
+            for guest in guests:
+                assert cluster.resource("v1", "Namespace").find(guest.namespace)
+    """
     declared = _k8sha.guests(cluster)
     if declared:
         return declared
@@ -164,13 +262,31 @@ def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
 
 @pytest.fixture(scope="session")
 def restore_plan(_k8sha: Session, cluster: Cluster) -> Plan:
-    """The restore plan of this cluster (see `k8sha schema restore`); the default plan if no file is given."""
+    """How this cluster is backed up and restored, from ``--k8sha-restore`` or the fleet file; otherwise the default
+    plan.
+
+    `k8sha schema restore` lists its keys.
+
+    For example::
+
+        def test_the_plan_names_an_impact_analysis(restore_plan):
+            if restore_plan.bia is None:
+                pytest.skip("the restore plan has no business impact analysis")
+            assert restore_plan.bia.exists()
+    """
     return _k8sha.restore_plan(cluster)
 
 
 @pytest.fixture(scope="session")
 def private_folder(_k8sha: Session, cluster: Cluster) -> Path:
-    """A folder (0700) for sensitive files, such as a snapshot with all Secrets. It is deleted after the run."""
+    """A folder (0700) for sensitive files, such as a snapshot with all Secrets. It is deleted after the run.
+
+    For example::
+
+        def test_the_secrets_can_be_exported(cluster, private_folder):
+            secrets = cluster.resource("v1", "Secret").list("kube-system")
+            (private_folder / "secrets.json").write_text(json.dumps(secrets))
+    """
     from pytest_k8sha.core.model import nonce
 
     folder = _k8sha.folder.private / nonce(cluster.name)
@@ -180,7 +296,13 @@ def private_folder(_k8sha: Session, cluster: Cluster) -> Path:
 
 @pytest.fixture
 def scratch(_k8sha: Session, cluster: Cluster) -> Iterator[Cluster]:
-    """An empty local cluster to restore the contents of `cluster` into. It is deleted after the test."""
+    """An empty local cluster to restore the contents of `cluster` into. It is deleted after the test.
+
+    For example::
+
+        def test_the_scratch_cluster_is_another_one(cluster, scratch):
+            assert scratch.capabilities.uid != cluster.capabilities.uid
+    """
     from pytest_k8sha.plugin.fixture_helpers import further_cluster
 
     yield from further_cluster(_k8sha, cluster.name)
@@ -188,7 +310,15 @@ def scratch(_k8sha: Session, cluster: Cluster) -> Iterator[Cluster]:
 
 @pytest.fixture
 def judge(_k8sha: Session, request: pytest.FixtureRequest) -> Judge:
-    """Collects the findings of a test by subject; the verdict of the test follows from them."""
+    """Collects the findings of a test, one for each subject. The verdict of the test follows from them.
+
+    For example::
+
+        def test_every_node_takes_pods(cluster, judge):
+            for node in cluster.resource("v1", "Node").list():
+                is_cordoned = node["spec"].get("unschedulable", False)
+                judge.that(not is_cordoned, node["metadata"]["name"], seen=f"cordoned: {is_cordoned}")
+    """
     from pytest_k8sha.plugin.item_state import judge_of
 
     return judge_of(request.node)
@@ -196,9 +326,15 @@ def judge(_k8sha: Session, request: pytest.FixtureRequest) -> Judge:
 
 @pytest.fixture
 def apply(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Applier]:
-    """``apply(manifests_or_paths, namespace=…)``: server-side apply; the objects are deleted after the test.
+    """Applies dictionaries, files, folders or charts with server-side apply, and deletes the objects after the test.
 
     Objects without a namespace go into the test's own `namespace`.
+
+    For example::
+
+        def test_the_settings_are_stored(cluster, apply):
+            apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "shop"}, "data": {"colour": "red"}})
+            assert cluster.get("configmap/shop")["data"] == {"colour": "red"}
     """
     from pytest_k8sha.plugin.fixture_helpers import Applier
 
@@ -208,7 +344,14 @@ def apply(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> 
 
 @pytest.fixture
 def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> Diagnostics:
-    """``diagnostics()``: the state of the test's namespaces as text by section, without secrets."""
+    """Collects the state of the test's namespaces, or of the given ones, as text by section and without secrets.
+
+    For example::
+
+        def test_the_state_of_the_system_namespace(diagnostics):
+            for section, lines in diagnostics("kube-system").items():
+                print(section, lines)
+    """
     from pytest_k8sha.plugin.fixture_helpers import Diagnostics
 
     return Diagnostics(cluster, request.node)
@@ -216,9 +359,17 @@ def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureReques
 
 @pytest.fixture
 def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
-    """``with availability("http://…", rate=20, objective="downtime <= 5s") as probe:`` - like
-    `pytest_k8sha.availability`. The probe's process is journalled, and its samples are stored next to the record. In a
-    test that uses `chaos`, the objective of the marker ``chaos`` is the default."""
+    """Starts a probe that measures the outages of a service during a block, like `pytest_k8sha.availability`.
+
+    The probe's process is journalled, and its samples are stored next to the record. In a test that uses `chaos`,
+    the objective of the marker ``chaos`` is the default.
+
+    For example::
+
+        def test_the_api_server_stays_up(cluster, availability):
+            with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 5s"):
+                time.sleep(3)  # the change that must cause no outage
+    """
     from pytest_k8sha.plugin.fixture_helpers import prober
 
     return prober(_k8sha, request)
@@ -226,8 +377,17 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
 
 @pytest.fixture
 def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.FixtureRequest) -> Chaos:
-    """The experiments of the marker ``chaos``, or the test's own. ``chaos.run(probe)`` runs them while a probe sends
-    requests to the service, and checks its measurements; see docs/fault-injection.md."""
+    """Runs the experiments of the marker ``chaos``, or the test's own, while a probe measures the service.
+
+    See docs/fault-injection.md.
+
+    For example::
+
+        @pytest.mark.chaos("restart-scheduler.yaml", objective="downtime <= 30s")
+        def test_the_api_survives_a_restart_of_the_scheduler(chaos, cluster, availability):
+            with availability(pytest_k8sha.apiread(cluster), rate=10) as probe:
+                chaos.run(probe)
+    """
     from pytest_k8sha.plugin.chaos_fixture import chaos_of
 
     return chaos_of(
@@ -237,7 +397,14 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
 
 @pytest.fixture(scope="session")
 def eventually() -> Callable[..., Any]:
-    """``eventually(probe, timeout=30)``: calls ``probe`` until it returns something true (see `core.wait`)."""
+    """Calls a function until it returns a true value, and returns that. Raises `WaitTimeout` after the timeout.
+
+    For example::
+
+        def test_a_namespace_gets_the_root_certificate(cluster, namespace, eventually):
+            config_maps = cluster.resource("v1", "ConfigMap")
+            eventually(lambda: config_maps.find("kube-root-ca.crt", namespace), timeout=30)
+    """
     from pytest_k8sha.core.wait import eventually as wait
 
     return wait
