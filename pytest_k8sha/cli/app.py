@@ -28,7 +28,7 @@ COMMANDS = {
     "check": ("check", "Check the current context read-only, and list what to fix first."),
     "run": ("run", "Run the suites and write the report."),
     "whatif": ("whatif", "Rehearse failures, changes and upgrades on a copy of a cluster."),
-    "snapshot": ("snapshot", "Save a cluster to a file, without secret values, for a twin."),
+    "snapshot": ("snapshot", "Save a cluster to a file, without secret values, for a copy."),
     "nightly": ("nightly", "Check clusters read-only, and notify about new findings."),
     "history": ("history", "Show problems over the stored nights, and which faults are proved."),
     "install": ("install", "Print the manifests of a CronJob for the nightly run."),

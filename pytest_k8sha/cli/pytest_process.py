@@ -142,14 +142,19 @@ def command_line(folder: Path, chosen: Selection, arguments: Sequence[str] = ())
     """Returns the command that runs a selection, with further ``arguments``. See `prepare_output` for ``folder``."""
     # pytest compares prefixes, so without the bracket it would also deselect tests with longer names.
     deselected = [f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped]
+    plugins = [] if _is_plugin_installed() else [PLUGIN]
+    # The user's own tests use the configuration that pytest finds for them.
+    ini = folder / "pytest.ini" if chosen.bundled else None
+    # The node ids of --deselect are relative to the rootdir.
+    rootdir = chosen.root if chosen.bundled or chosen.skipped else None
+
     return pytest_command(
         [*deselected, *chosen.paths, *arguments],
-        plugins=[] if _is_plugin_installed() else [PLUGIN],
-        # The user's own tests use the configuration that pytest finds for them.
-        suites_ini=folder / "pytest.ini" if chosen.bundled else None,
+        plugins=plugins,
+        suites_ini=ini,
         # The built-in checks report findings, and rewriting slows every import.
         rewrite_assertions=not chosen.built_in,
-        rootdir=chosen.root if chosen.bundled or chosen.skipped else None,
+        rootdir=rootdir,
     )
 
 

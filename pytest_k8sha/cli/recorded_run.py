@@ -41,7 +41,6 @@ def read(
     Raises `UsageError` if there is no such record.
     """
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.reports import load
 
     if not records and not DEFAULT.exists():
@@ -50,8 +49,9 @@ def read(
             remedy="run `k8sha run` first, or name a run with --record",
         )
 
-    paths = list(dict.fromkeys(file for path in records or [DEFAULT] for file in files(path)))
-    rules = options.read_exceptions(exceptions)
+    records = records or [DEFAULT]
+    paths = record_files(records)
+    exceptions_file = options.read_exceptions(exceptions)
     model = load(paths)
     if teams or namespaces:
         from pytest_k8sha.reports.teams import select
@@ -59,12 +59,23 @@ def read(
         model = select(model, teams, namespaces)
 
     damaged_records.warn(model.digests)
-    if rules:
+    if exceptions_file:
         from pytest_k8sha.reports.exceptions import apply
 
-        apply(model, rules[1], str(rules[0]))
+        path, rules = exceptions_file
+        apply(model, rules, str(path))
 
-    return model, arguments(records or [DEFAULT], exceptions, teams, namespaces)
+    return model, arguments(records, exceptions, teams, namespaces)
+
+
+def record_files(paths: Iterable[Path]) -> list[Path]:
+    """Returns the records that the paths name or hold, each once."""
+    from pytest_k8sha.core.safety.hash_chain import files
+
+    records = []
+    for path in paths:
+        records += files(path)
+    return list(dict.fromkeys(records))
 
 
 def arguments(

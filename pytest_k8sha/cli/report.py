@@ -74,8 +74,8 @@ def report(
     from pytest_k8sha.reports.compare import compare
     from pytest_k8sha.reports.exceptions import apply
 
-    current_files = _record_files(records)
-    earlier_files = _record_files(earlier)
+    current_files = recorded_run.record_files(records)
+    earlier_files = recorded_run.record_files(earlier)
     if with_pdf:
         pdf.browser()  # without one, it raises before anything is written
 
@@ -147,16 +147,6 @@ def report(
     lines = overview.details() if details else overview.lines(free_rows)
     for line in lines:
         console.say(line)
-
-
-def _record_files(paths: tuple[Path, ...]) -> list[Path]:
-    """Returns the records that the paths name or hold, each once."""
-    from pytest_k8sha.core.safety.hash_chain import files
-
-    records = []
-    for path in paths:
-        records += files(path)
-    return list(dict.fromkeys(records))
 
 
 def _drill_report(

@@ -1,4 +1,4 @@
-"""``k8sha snapshot``: saves a cluster to a file, from which a twin can be created."""
+"""``k8sha snapshot``: saves a cluster to a file, from which a copy can be created."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ class ExtensibleGroup(click.Group):
         return sorted({*self.commands, *self._added()})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
-        # registering them also lets click suggest them for a misspelled name.
+        # Registering them also lets click suggest them for a misspelled name.
         if cmd_name not in self.commands:
             self.commands = {**self._added(), **self.commands}
         return self.commands.get(cmd_name)

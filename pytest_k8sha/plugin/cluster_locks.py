@@ -52,7 +52,7 @@ class ClusterLocks:
                     return (yield)  # there is no fleet; the test's set-up reports why
 
                 for name in names:
-                    # On a twin, checks write to the namespaces that others read.
+                    # On a copy, checks write to the namespaces that others read.
                     limit = Impact.EXERCISE if twins(self.session, [name]) else Impact.DISRUPT
                     alone = case.needs.impact is not None and case.needs.impact >= limit
                     stack.enter_context(turn(folder / f"turn-{name}", alone=alone))
@@ -65,6 +65,7 @@ def turn(path: Path, *, alone: bool) -> Iterator[None]:
 
     Raises `WaitTimeout` after `DEADLINE` seconds. The kernel releases the lock however the process exits.
     """
+    # A process that waits for the lock keeps the gate, so no later one can overtake it.
     with (
         _locked(path.with_suffix(".gate"), fcntl.LOCK_EX) as gate,
         _locked(path.with_suffix(".lock"), fcntl.LOCK_EX if alone else fcntl.LOCK_SH),

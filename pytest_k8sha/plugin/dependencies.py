@@ -42,9 +42,8 @@ def record_declared(session: Session, cluster: Cluster, facts: dict[str, Any]) -
     except K8shaError:
         dependencies = DependencyMap(gaps={"the objects": "a request failed"})
 
-    dependencies = (
-        Scope(selection, Owners.of(facts)).narrow_map(dependencies) if selection else dependencies
-    )
+    if selection:
+        dependencies = Scope(selection, Owners.of(facts)).narrow_map(dependencies)
     _save(session, cluster, dependencies, is_whole=not selection)
 
 

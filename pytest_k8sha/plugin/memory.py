@@ -31,7 +31,7 @@ def pytest_runtest_protocol(
     outcome = yield
     if nextitem and nextitem.path != item.path and sys.getallocatedblocks() > MANY_OBJECTS:
         ends_suite = nextitem.path.parent != item.path.parent
-        # reading the attribute would create the fleet.
+        # Reading the attribute would create the fleet.
         fleet = vars(item.config.stash[KEY]).get("fleet", {})
         for cluster in fleet.values() if ends_suite else ():
             cluster.snapshot.release()

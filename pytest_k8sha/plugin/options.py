@@ -254,7 +254,13 @@ def named(config: pytest.Config) -> bool:
 
 @dataclass(frozen=True)
 class Options:
-    """The user's options. ``impact`` is the upper limit of the run, or None."""
+    """The user's options; the value of the fixture `k8sha_options`. ``impact`` is the upper limit of the run, or None.
+
+    For example::
+
+        if k8sha_options.out:
+            (k8sha_options.out / "notes.txt").write_text("the report is in this folder")
+    """
 
     clusters: tuple[str, ...]
     fleet: Path | None
@@ -315,14 +321,8 @@ class Options:
         # A fixture reads the goals later. An invalid one must end the run before a cluster is touched.
         read_goals(option.k8sha_goal or config.getini("k8sha_goals"))
 
-        start = config.invocation_params.dir
-        out = start / option.k8sha_out if option.k8sha_out else None
-        record = None
-        if option.k8sha_record:
-            record = start / option.k8sha_record
-        elif out:
-            record = out / "record.jsonl"
-
+        out, record = _out_and_record(config)
+        compare = [config.invocation_params.dir / path for path in option.k8sha_compare]
         impact = _value(config, "k8sha_impact")
         return cls(
             clusters=clusters,
@@ -330,7 +330,7 @@ class Options:
             impact=Impact.parse(impact) if impact else None,
             record=record,
             out=out,
-            compare=tuple(start / path for path in option.k8sha_compare),
+            compare=tuple(compare),
             reuse=_choice(config, "k8sha_reuse", REUSE) == "auto",
             keep=_choice(config, "k8sha_keep", KEEP),
             traceback=option.k8sha_traceback,
@@ -381,6 +381,19 @@ def _clusters_or_fleet(config: pytest.Config) -> tuple[tuple[str, ...], Path | N
     if fleet:
         return (), base / fleet
     return tuple(clusters or [DEFAULT_CLUSTER]), None
+
+
+def _out_and_record(config: pytest.Config) -> tuple[Path | None, Path | None]:
+    """Returns the output folder, and the record, which by default is in that folder."""
+    start = config.invocation_params.dir
+    out = None
+    record = None
+    if config.option.k8sha_out:
+        out = start / config.option.k8sha_out
+        record = out / "record.jsonl"
+    if config.option.k8sha_record:
+        record = start / config.option.k8sha_record
+    return out, record
 
 
 def _label_keys(config: pytest.Config) -> tuple[str, ...]:

@@ -28,9 +28,9 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
     failed = [finding for finding in findings if finding["verdict"] == Verdict.FAILED]
     with suppress(K8shaError):  # the checks report what cannot be read
         cluster = session.fleet[name]
-        if not failed or any(
-            cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY
-        ):
+        if not failed:
+            return
+        if any(cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY):
             return
 
         by_object = cluster.snapshot.derived(__name__, partial(_read, cluster))

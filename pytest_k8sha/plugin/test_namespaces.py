@@ -35,9 +35,8 @@ class TestNamespaces:
     def attach(self, cluster: Cluster) -> None:
         """Connects the cluster's methods to the running test."""
         cluster.test_namespace = partial(self.of, cluster)
-        cluster.running_test = test = ClusterInTest(
-            self.session, cluster, lambda: self._item, self._traffic
-        )
+        test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
+        cluster.running_test = test
         cluster.note_namespace = partial(self._note, test)
         cluster.await_applied = test.await_applied
 
@@ -76,11 +75,11 @@ class TestNamespaces:
             return self._of(cluster)
 
     def _of(self, cluster: Cluster) -> str:
-        request = (
-            self._fixture_requests[-1]
-            if self._fixture_requests
-            else getattr(self._item, "_request", None)
-        )
+        request: pytest.FixtureRequest | None
+        if self._fixture_requests:
+            request = self._fixture_requests[-1]
+        else:
+            request = getattr(self._item, "_request", None)
         if request is None:
             raise UsageError(
                 "no test is running, so there is no default namespace", remedy="pass namespace=…"
@@ -90,6 +89,7 @@ class TestNamespaces:
         if not self._fixture_requests and case and case.cluster == cluster.name:
             return str(request.getfixturevalue("namespace"))
 
+        # The fixture `namespace` serves neither a wider scope nor another cluster of the fleet.
         key = (id(request), cluster.name)
         if key not in self._created:
             from pytest_k8sha.plugin.fixture_helpers import fresh_namespace

@@ -1,4 +1,8 @@
-"""Applies the rules of `pytest_k8sha.suites.twin` to the bundled checks of a run."""
+"""Applies the rules of `pytest_k8sha.suites.twin` to the bundled checks that run on a copy of a cluster.
+
+A copy has the objects of its source, but runs no pods. So only some checks may run on it, their findings are revised
+afterwards, and their results are marked in the record.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +24,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.suites.twin.evaluation import Evaluation
 
 IS_TWIN = "is_twin"
-"""The key of a cluster's line that says that its context points to a twin."""
+"""The key of a cluster's line that says that its context points to a copy."""
 _EVALUATION: pytest.StashKey[Evaluation] = pytest.StashKey()
 
 
 def twins(session: Session, names: Iterable[str]) -> list[str]:
+    """Returns those of the clusters that have the provider ``twin``."""
     orders = session.spec.clusters
     return [name for name in names if name in orders and orders[name].provider == "twin"]
 
@@ -39,18 +44,19 @@ def mark(session: Session, case: Case) -> dict[str, bool]:
 
 
 def _twin_contexts(session: Session, names: Iterable[str], *, connect: bool = False) -> list[str]:
-    """Returns the clusters that are given as a context, and turn out to be twins. ``connect`` opens the fleet."""
+    """Returns the clusters that are given as a context, and turn out to be copies. ``connect`` opens the fleet."""
     orders = session.spec.clusters
     contexts = []
     for name in names:
         if (connect or session.provided) and name in orders and orders[name].provider == "context":
             with suppress(K8shaError):  # it cannot be used
-                contexts += [name] if session.readiness(name).facts.get(IS_TWIN) else []
+                if session.readiness(name).facts.get(IS_TWIN):
+                    contexts.append(name)
     return contexts
 
 
 def is_twin_context(cluster: Cluster) -> bool:
-    """Whether a context points to a twin. The cached list helps a user who may only list namespaces."""
+    """Returns whether a context points to a copy. The cached list helps a user who may only list namespaces."""
     from pytest_k8sha.clusters.providers.twin import origin
 
     namespaces = cluster.snapshot.cached("v1", "Namespace") or ()
@@ -60,11 +66,15 @@ def is_twin_context(cluster: Cluster) -> bool:
 
 
 def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> Evaluation | None:
-    """Returns None if no cluster is a twin. Raises `NotEvaluated` or `Inconclusive` if a twin cannot answer."""
-    name = next(iter(twins(session, names)), None)
-    if name is None:
+    """Starts the evaluation of a check on a copy. Returns None if none of the clusters is one.
+
+    Raises `NotEvaluated` or `Inconclusive` if a copy cannot answer the check.
+    """
+    copies = twins(session, names)
+    if not copies:
         return None
 
+    name = copies[0]
     allowed_checks.require(check, name)
     if check.startswith("TEN-") and any(
         order["model"] != "existing" for order in session.readiness(name).tenants
@@ -100,20 +110,21 @@ def _clusters(session: Session, case: Case) -> list[str]:
 
 
 class TwinChecks:
-    """The hooks that order the tests of a twin, and revise the findings of its checks."""
+    """The hooks that order the tests of a copy, and revise the findings of its checks."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """Bundled checks read a twin before any test changes it. The other tests keep their order."""
+        """Bundled checks read a copy before any test changes it. The other tests keep their order."""
         names = twins(self.session, self.session.names)
 
         def rank(item: pytest.Item) -> int:
             case = case_of(item)
             if case and case.spec and case.cluster in names and case.is_bundled:
-                return int(case.spec.impact > Impact.REHEARSE)
+                changes_copy = case.spec.impact > Impact.REHEARSE
+                return 1 if changes_copy else 0
             return 2
 
         if names:
