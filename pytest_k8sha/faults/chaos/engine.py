@@ -172,12 +172,14 @@ class Partitioner(Protocol):
 
 @dataclass(frozen=True)
 class PartitionBackend:
-    """Partitions pods where the provider cannot. ``create`` returns None if the cluster lacks the system ``name``::
+    """Partitions pods where the provider cannot.
 
-    def create(cluster):
-        return ExamplePartitioner(cluster) if is_installed(cluster) else None
+    ``create`` returns None if the cluster lacks the system ``name``::
 
-    PartitionBackend("Example Chaos", create)
+        def create(cluster):
+            return ExamplePartitioner(cluster) if is_installed(cluster) else None
+
+        PartitionBackend("Example Chaos", create)
     """
 
     name: str
@@ -186,14 +188,16 @@ class PartitionBackend:
 
 @dataclass(frozen=True)
 class ContainerKiller:
-    """Kills containers where the provider cannot. ``kill`` gets the pod and the name of its container::
+    """Kills containers where the provider cannot.
 
-    def kill(cluster, pod, container):
-        metadata = pod["metadata"]
-        fault = {"metadata": {"generateName": "kill-"}, "spec": {"pod": metadata["name"], "container": container}}
-        cluster.resource("chaos.example.com/v1", "Kill").create(fault, metadata["namespace"])
+    ``kill`` gets the pod and the name of its container::
 
-    ContainerKiller("Example Chaos", is_installed, kill)
+        def kill(cluster, pod, container):
+            metadata = pod["metadata"]
+            fault = {"metadata": {"generateName": "kill-"}, "spec": {"pod": metadata["name"], "container": container}}
+            cluster.resource("chaos.example.com/v1", "Kill").create(fault, metadata["namespace"])
+
+        ContainerKiller("Example Chaos", is_installed, kill)
     """
 
     name: str

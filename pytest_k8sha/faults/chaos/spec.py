@@ -429,9 +429,11 @@ class ExperimentSpec(_Model):
 
 @dataclass(frozen=True)
 class ManifestFormat:
-    """The manifests of a chaos engine. Experiment files may contain them directly, without a K8shaExperiment::
+    """The manifests of a chaos engine.
 
-    ManifestFormat("Example Chaos", "chaos.example.com/v1")
+    Experiment files may contain them directly, without a K8shaExperiment::
+
+        ManifestFormat("Example Chaos", "chaos.example.com/v1")
     """
 
     name: str

@@ -21,18 +21,20 @@ Identity = tuple[str, str, str]
 
 @dataclass(frozen=True)
 class ManifestLinter:
-    """The rules of ``k8sha chaos lint`` for the manifests of one API group::
+    """The rules of ``k8sha chaos lint`` for the manifests of one API group.
 
-    ENDLESS = Rule("EXA-001", "error", "A fault without a duration", "It never ends.", "set spec.duration")
+    ``check`` reads the YAML nodes of an object, and adds its findings to the report::
 
-    def check(report, root, schemas, has_anchors):
-        if root.text("apiVersion") != "chaos.example.com/v1":
-            return None
-        if not root.text("spec", "duration"):
-            report.add(ENDLESS, root, "it has no duration")
-        return "Fault", root.text("metadata", "namespace") or "", root.text("metadata", "name") or ""
+        ENDLESS = Rule("EXA-001", "error", "A fault without a duration", "It never ends.", "set spec.duration")
 
-    ManifestLinter("chaos.example.com", [ENDLESS], check)
+        def check(report, root, schemas, has_anchors):
+            if root.text("apiVersion") != "chaos.example.com/v1":
+                return None
+            if not root.text("spec", "duration"):
+                report.add(ENDLESS, root, "it has no duration")
+            return "Fault", root.text("metadata", "namespace") or "", root.text("metadata", "name") or ""
+
+        ManifestLinter("chaos.example.com", [ENDLESS], check)
     """
 
     group: str

@@ -23,14 +23,16 @@ _TEMPLATE = re.compile(r"[:-] +\{\{")
 
 @dataclass(frozen=True)
 class ConfigFormat:
-    """A YAML file of a system that is not a Kubernetes object. `lint_rule` sets ``mistakes``::
+    """A YAML file of a system that is not a Kubernetes object.
 
-    CACHE_CONFIG = ConfigFormat(lambda text: "cache_servers:" in text, name="the configuration of the cache")
+    `lint_rule` sets ``mistakes``::
 
-    @lint_rule(NO_SERVERS, files=CACHE_CONFIG)
-    def servers(at, scope):
-        if not at.obj["cache_servers"]:
-            yield NO_SERVERS.failed("no-servers", at / "cache_servers", "it lists no server")
+        CACHE_CONFIG = ConfigFormat(lambda text: "cache_servers:" in text, name="the configuration of the cache")
+
+        @lint_rule(NO_SERVERS, files=CACHE_CONFIG)
+        def servers(at, scope):
+            if not at.obj["cache_servers"]:
+                yield NO_SERVERS.failed("no-servers", at / "cache_servers", "it lists no server")
     """
 
     recognizes: Callable[[str], bool]

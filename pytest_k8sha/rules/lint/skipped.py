@@ -11,9 +11,11 @@ from pytest_k8sha.core.registry import ExtensionPoint
 
 @dataclass(frozen=True)
 class ReleaseKind:
-    """A custom resource that deploys manifests from a chart or a repository, which the linter does not render::
+    """A custom resource that deploys manifests from a chart or a repository.
 
-    ReleaseKind("deploy.example.com", "Release")
+    The linter does not render them, and lists the resource as not checked::
+
+        ReleaseKind("deploy.example.com", "Release")
     """
 
     api_group: str

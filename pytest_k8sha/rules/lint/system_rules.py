@@ -42,9 +42,11 @@ class Server:
 
 @dataclass(frozen=True, kw_only=True)
 class Image:
-    """A well-known image. It has none of the `LintRules.programs` of any system, except for ``programs``::
+    """A well-known image.
 
-    Image(repositories=("example/cache",), programs=("cache-cli",), variables="CACHE_.*")
+    It has none of the `LintRules.programs` of any system, except for ``programs``::
+
+        Image(repositories=("example/cache",), programs=("cache-cli",), variables="CACHE_.*")
     """
 
     repositories: tuple[str, ...]

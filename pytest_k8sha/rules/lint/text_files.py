@@ -42,15 +42,17 @@ class TextFile:
 
 @dataclass(frozen=True, kw_only=True)
 class TextFormat:
-    """The configuration file of a ``program`` that is not YAML. ``names`` matches the file names that only it uses::
+    """The configuration file of a ``program`` that is not YAML.
 
-    CONF = TextFormat(program="cache", names=re.compile("cache[.]conf"), content=re.compile("(?m)^cache-size "))
+    ``names`` matches the file names that only it uses::
 
-    @lint_rule(NO_LIMIT, files=CONF)
-    def limits(files):
-        for file in files:
-            if "cache-size " not in file.text:
-                yield NO_LIMIT.failed("no-limit", file.at_line(0), "it sets no cache-size")
+        CONF = TextFormat(program="cache", names=re.compile("cache[.]conf"), content=re.compile("(?m)^cache-size "))
+
+        @lint_rule(NO_LIMIT, files=CONF)
+        def limits(files):
+            for file in files:
+                if "cache-size " not in file.text:
+                    yield NO_LIMIT.failed("no-limit", file.at_line(0), "it sets no cache-size")
     """
 
     program: str

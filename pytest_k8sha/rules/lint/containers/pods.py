@@ -290,12 +290,14 @@ def script_of(
 
 @dataclass(eq=False)
 class Container:
-    """A container or init container of a pod template, as a lint rule for images gets it::
+    """A container or init container of a pod template.
 
-    @lint_rule(NO_PASSWORD, images=["example/cache"])
-    def password(container):
-        if not container.may_define("CACHE_PASSWORD"):
-            yield NO_PASSWORD.failed("no-password", container.location / "env", "it has no password")
+    A lint rule for images is called with each::
+
+        @lint_rule(NO_PASSWORD, images=["example/cache"])
+        def password(container):
+            if not container.may_define("CACHE_PASSWORD"):
+                yield NO_PASSWORD.failed("no-password", container.location / "env", "it has no password")
     """
 
     pod: Pod
