@@ -18,7 +18,8 @@ from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED, ManifestSet, us
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.files import Text
-    from pytest_k8sha.rules.lint.objects import Document, Manifest
+    from pytest_k8sha.rules.lint.manifest import Manifest
+    from pytest_k8sha.rules.lint.objects import Document
     from pytest_k8sha.rules.lint.roots import Group
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from types import FunctionType, ModuleType
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.config_files import ConfigFormat
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.engine.finding import Rule
-    from pytest_k8sha.rules.lint.manifest_set import ManifestSet
     from pytest_k8sha.rules.lint.text_files import TextFormat
     from pytest_k8sha.rules.workloads.objects import Object
 
@@ -44,16 +43,6 @@ class Declaration:
     files: ConfigFormat | TextFormat | str
     is_for_set: bool = False
     """Whether `set_rule` declared it."""
-
-
-@dataclass(frozen=True)
-class WholeSet:
-    """The input of a `set_rule`: the manifests that are deployed together."""
-
-    applied: ManifestSet
-    scope: Scope
-    substituted: Collection[str] = ()
-    """The paths of the renderings in which Flux substitutes variables."""
 
 
 def lint_rule(
@@ -93,7 +82,7 @@ def lint_rule(
 
 
 def set_rule(*rules: Rule, reads: str) -> Callable[[F], F]:
-    """Declares a built-in function that compares several objects, and so is called once with the `WholeSet`. ``reads``
+    """Declares a built-in function that compares several objects, and so is called once with a `WholeSet`. ``reads``
     describes its input for the rule reference."""
 
     def decorate(function: F) -> F:

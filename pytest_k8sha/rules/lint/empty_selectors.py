@@ -12,8 +12,8 @@ from pytest_k8sha.clusters.kube.objects import labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
 
 CODES = frozenset({"selects-no-pod", "selects-no-pods"})
 """The cause codes of the findings about a selector that matches no pod."""

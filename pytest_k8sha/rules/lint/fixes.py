@@ -24,7 +24,7 @@ from pytest_k8sha.rules.workloads.budget_arithmetic import counts
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
-    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.workloads.model import Object, Workload
 
 MAX_UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"

@@ -51,8 +51,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.files import Text, Texts
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.roots import Rendering
     from pytest_k8sha.rules.lint.skipped import Skipped
 
@@ -436,7 +436,7 @@ def _run_lint_rules(
 
     for manifest in of_rules.checked:
         # A rule about a release does not check what the release deploys.
-        if manifest.kind not in skipped.RELEASES.get(manifest.group, ()):
+        if not skipped.is_release(manifest.group, manifest.kind):
             result.judged += 1
             unchecked.pop(id(manifest), None)
 

@@ -29,7 +29,7 @@ from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
 
 if TYPE_CHECKING:
-    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.manifest import Manifest
 
 DEFAULT = "default"
 

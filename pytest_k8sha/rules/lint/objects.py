@@ -10,11 +10,9 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from functools import cached_property, lru_cache
 from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import labels_of
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import (
     api_versions,
@@ -28,6 +26,7 @@ from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
 from pytest_k8sha.rules.lint.files import STDIN, Text
+from pytest_k8sha.rules.lint.manifest import Manifest
 from pytest_k8sha.rules.lint.skipped import Skipped
 from pytest_k8sha.rules.lint.unrendered import argument
 from pytest_k8sha.rules.lint.validation import REFUSED, REMOVED, UNKNOWN
@@ -47,70 +46,6 @@ CONFIGURATION_GROUPS = ("kubeadm.k8s.io/", "kubelet.config.k8s.io/", "kubeproxy.
 _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
 _MANIFEST_KEY = re.compile(r"apiversion|^kind", re.IGNORECASE | re.MULTILINE)
 _HELM_SOURCE = re.compile(r"# Source: (\S+)")
-_STEP = re.compile(r"\[name=([^\]]*)\]|\[(\d+)\]|([^.\[\]]+)")
-_steps = lru_cache(maxsize=1024)(_STEP.findall)
-
-
-@dataclass(frozen=True)
-class Manifest:
-    """One object. ``data`` is what the API server would receive, without source positions or nulls."""
-
-    path: str
-    root: tree.Node
-    data: dict[str, Any]
-    shared: bool = False
-    """Whether an edit could change another place too, as at a YAML anchor."""
-    source: str = ""
-    """The Helm template that it was rendered from."""
-    has_variables: bool = False
-    """Whether a field has the default of a variable, which may get another value."""
-
-    @cached_property
-    def kind(self) -> str:
-        return str(self.data["kind"])
-
-    @cached_property
-    def group(self) -> str:
-        return str(self.data["apiVersion"]).rpartition("/")[0]
-
-    @property
-    def name(self) -> str:
-        return str(self.data["metadata"].get("name") or self.data["metadata"].get("generateName"))
-
-    @property
-    def namespace(self) -> str:
-        return str(self.data["metadata"].get("namespace") or "")
-
-    @property
-    def ref(self) -> ObjectRef:
-        return ObjectRef(self.kind, self.name, self.namespace, str(self.data["apiVersion"]))
-
-    def as_skipped(self, reason: str) -> Skipped:
-        """Returns the entry that lists the object as not checked."""
-        name = str(self.ref)
-        line = self.root.line + 1
-        if _is_release(self.group, self.kind) and reason == skipped.NO_RULE:
-            return Skipped("release", name, skipped.NOT_RENDERED, self.path, line, self.kind)
-        return Skipped("object", name, reason, self.path, line, self.kind)
-
-    def node(self, path: str) -> tuple[tree.Node, bool]:
-        """Returns the node of a field such as ``spec.containers[name=web].image``, and whether it exists. If it does
-        not, returns its nearest ancestor."""
-        node = self.root
-        for name, index, key in _steps(path):
-            below = node.get(key) if key else _member(node, name, index)
-            if below is None:
-                return node, False
-            node = below
-        return node, True
-
-
-def _member(node: tree.Node, name: str, index: str) -> tree.Node | None:
-    if index:
-        if int(index) < len(node.members):
-            return node.members[int(index)]
-        return None
-    return next((member for member in node.members if str(member.text("name")) == name), None)
 
 
 @dataclass
@@ -279,7 +214,7 @@ def _read_object(
     dollars: list[str] = []
     data = _data(root, dollars)
     variables = Variables()
-    if dollars and kind != "Secret" and not _is_release(version.rpartition("/")[0], kind):
+    if dollars and kind != "Secret" and not skipped.is_release(version.rpartition("/")[0], kind):
         variables.substitute(root, schema.shape)
         if variables.defaulted:
             data = _data(root, dollars)
@@ -296,10 +231,6 @@ def _read_object(
         result.skipped.append(Skipped("variable", name, reason, path, node.line + 1))
 
     _add_validated(result, manifest, schema)
-
-
-def _is_release(group: str, kind: str) -> bool:
-    return kind in skipped.RELEASES.get(group, ())
 
 
 def _skip_encrypted(result: Document, path: str, root: tree.Node) -> None:

@@ -25,18 +25,19 @@ from pytest_k8sha.rules.lint.containers import (
     shell_syntax,
 )
 from pytest_k8sha.rules.lint.containers.pods import Container, Pod, Scope
-from pytest_k8sha.rules.lint.declarations import WholeSet, declared_in
+from pytest_k8sha.rules.lint.declarations import declared_in
 from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule, source_of
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.rules.lint.relations import evaluation, schema
 from pytest_k8sha.rules.lint.system_rules import LintRules, catalogue
 from pytest_k8sha.rules.lint.tenants import definitions, limits, peers, roles
+from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.declarations import ObjectRule
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 _CONTAINER_MODULES = (scripts, backups, kubectl, servers, health_checks, container_spec)

@@ -73,3 +73,8 @@ class Skipped:
     path: str
     line: int = 0
     kind: str = ""
+
+
+def is_release(group: str, kind: str) -> bool:
+    """Whether objects of this API group and kind deploy a chart or a repository."""
+    return kind in RELEASES.get(group, ())

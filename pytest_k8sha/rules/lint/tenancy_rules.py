@@ -25,8 +25,8 @@ from pytest_k8sha.rules.workloads.objects import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
     from pytest_k8sha.rules.tenancy.rbac_public import Grant
     from pytest_k8sha.rules.workloads.model import Object

@@ -21,7 +21,7 @@ from pytest_k8sha.rules.lint.engine.finding import LintFinding, Report, Rule
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
     from pytest_k8sha.rules.lint.engine.shapes import Shape
-    from pytest_k8sha.rules.lint.objects import Manifest
+    from pytest_k8sha.rules.lint.manifest import Manifest
 
 REFUSED = Rule(
     "LNT-002",

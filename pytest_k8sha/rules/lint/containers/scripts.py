@@ -20,7 +20,7 @@ from pytest_k8sha.rules.lint.containers.pods import (
     Script,
 )
 from pytest_k8sha.rules.lint.containers.shell import SHELLS
-from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, WholeSet, lint_rule, set_rule
+from pytest_k8sha.rules.lint.declarations import ALL_IMAGES, lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
@@ -28,6 +28,7 @@ from pytest_k8sha.rules.lint.system_rules import catalogue, image_of
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.shell import Command
+    from pytest_k8sha.rules.lint.whole_set import WholeSet
 
 MISSING_PROGRAM = Rule(
     "LNT-006",

@@ -30,8 +30,8 @@ from pytest_k8sha.rules.lint.variables import PLACEHOLDER
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.lint.relations.schema import Declared
     from pytest_k8sha.rules.workloads.objects import Object
 

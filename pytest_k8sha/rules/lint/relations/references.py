@@ -17,8 +17,8 @@ from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.relations.schema import Kind, Reference, kinds_in
 
 if TYPE_CHECKING:
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
 
 _CLUSTER_SCOPED = re.compile(r"Cluster[A-Z].*|.+Class")
 _COPIED = re.compile("reflect|replicat|sync")

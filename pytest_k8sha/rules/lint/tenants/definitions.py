@@ -17,8 +17,8 @@ from pytest_k8sha.rules.lint.validation import CODES
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
+    from pytest_k8sha.rules.lint.manifest import Manifest
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
-    from pytest_k8sha.rules.lint.objects import Manifest
     from pytest_k8sha.rules.workloads.objects import Object
 
 SCHEMA = Rule(

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.selectors import required_labels, selects
-from pytest_k8sha.rules.lint.declarations import WholeSet, lint_rule, set_rule
+from pytest_k8sha.rules.lint.declarations import lint_rule, set_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.workloads.workload import Workload, long_running
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.containers.pods import Scope
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
+    from pytest_k8sha.rules.lint.whole_set import WholeSet
     from pytest_k8sha.rules.workloads.objects import Object
 
 PEERS = Rule(
