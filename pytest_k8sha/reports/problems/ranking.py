@@ -10,7 +10,7 @@ from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.dependencies.text import depend_on
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
-from pytest_k8sha.reports.problems.cause_table import cause_named
+from pytest_k8sha.reports.problems.cause_table import Cause, cause_named
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
 from pytest_k8sha.reports.problems.titles import omission, title
 
@@ -30,20 +30,22 @@ def todo_list(selected: Iterable[Problem]) -> list[TodoItem]:
         if not problem.accepted:
             groups.setdefault(problem.entry, []).append(problem)
 
-    prefixes = Counter(key[:length] for key in groups for length in range(1, len(key) + 1))
+    uses = Counter(prefix for key in groups for prefix in _prefixes(key))
     entries = []
     for key, group in groups.items():
         if group[0].add_on:
             entries.append(_add_on_entry(".".join(key), group))
         else:
-            length = next(
-                length for length in range(1, len(key) + 1) if prefixes[key[:length]] == 1
-            )
-            entries.append(_entry(".".join(key[:length]), group))
+            shortest = next(prefix for prefix in _prefixes(key) if uses[prefix] == 1)
+            entries.append(_entry(".".join(shortest), group))
 
-    return sorted(
-        entries, key=lambda entry: (_rank(entry.problems[0]), -len(entry.problems), entry.id)
-    )
+    entries.sort(key=lambda entry: (_rank(entry.problems[0]), -len(entry.problems), entry.id))
+    return entries
+
+
+def _prefixes(key: tuple[str, ...]) -> list[tuple[str, ...]]:
+    """Returns the prefixes of a key, shortest first. The id of an entry is the first that no other entry has."""
+    return [key[:length] for length in range(1, len(key) + 1)]
 
 
 def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
@@ -73,39 +75,52 @@ def _rank(problem: Problem) -> tuple[int, ...]:
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
     first = group[0]
-    cause = cause_named(group[0].cause)
-    text = first.title
+    cause = cause_named(first.cause)
+
+    text = _shared_title(group, cause) if len(group) > 1 else first.title
+    event = cause.stops.get(first.variant) if cause else None
+    if first.purpose and event:
+        text += f": {_OUTAGES[first.purpose]} {event}"
+    if not first.minor:
+        text += _dependents_clause(group)
+
     remedy = first.remedy
-    if group[1:]:
-        template = cause.title_with.get(first.variant, cause.title) if cause else ""
-        template = template or f"{{object}} {{fails|fail}} {first.checks[0]}"
-        text = title(
-            template,
-            list({problem.object: problem.ref or problem.object for problem in group}.values()),
-        )
-        clusters = {
-            problem.cluster for problem in group if problem.object != f"Cluster {problem.cluster}"
-        }
-        text += f" ({len(clusters)} clusters)" if len(clusters) > 1 else ""
-        text += omission(sum(problem.omitted for problem in group))
     if any(problem.remedy != remedy for problem in group):
         remedy = cause.remedy if cause else ""
-    if cause and first.purpose and (event := cause.stops.get(first.variant)):
-        text += f": {_OUTAGES[first.purpose]} {event}"
-    if not first.minor and (
-        dependents := list(dict.fromkeys(name for p in group for name in p.dependents))
-    ):
-        with_dependents = {problem.object for problem in group if problem.dependents}
-        pronoun = (
-            "them"
-            if len(with_dependents) > 1
-            else with_dependents.pop().partition(" ")[2]
-            if group[1:]
-            else "it"
-        )
-        text += f"; {depend_on(dependents, pronoun)}"
-
     return TodoItem(first.cause, text, remedy, tuple(group), name)
+
+
+def _shared_title(group: Sequence[Problem], cause: Cause | None) -> str:
+    """Returns the title for several problems: it names the first objects, and counts the others."""
+    first = group[0]
+    template = cause.title_with.get(first.variant, cause.title) if cause else ""
+    if not template:
+        template = f"{{object}} {{fails|fail}} {first.checks[0]}"
+
+    objects = {problem.object: problem.ref or problem.object for problem in group}
+    text = title(template, list(objects.values()))
+
+    # If the object is the cluster, the title names it already.
+    clusters = {p.cluster for p in group if p.object != f"Cluster {p.cluster}"}
+    if len(clusters) > 1:
+        text += f" ({len(clusters)} clusters)"
+    return text + omission(sum(problem.omitted for problem in group))
+
+
+def _dependents_clause(group: Sequence[Problem]) -> str:
+    """Returns the end of a title that says what depends on the objects. Empty if nothing does."""
+    dependents = list(dict.fromkeys(name for problem in group for name in problem.dependents))
+    if not dependents:
+        return ""
+
+    objects = {problem.object for problem in group if problem.dependents}
+    if len(objects) > 1:
+        target = "them"
+    elif len(group) > 1:  # the title names several objects, so "it" would be ambiguous
+        target = objects.pop().partition(" ")[2]
+    else:
+        target = "it"
+    return f"; {depend_on(dependents, target)}"
 
 
 def _add_on_entry(name: str, group: Sequence[Problem]) -> TodoItem:

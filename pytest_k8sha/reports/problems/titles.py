@@ -23,11 +23,16 @@ _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 
 def title(template: str, objects: Sequence[ObjectRef | str]) -> str:
     """Replaces ``{object}`` with the objects, and ``{has|have}`` with the form that suits their number."""
-    names = listed(
-        _names([parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]), NAMED
-    )
-    form = 1 if len(objects) == 1 else 2
-    return one_line(_FIELD.sub(lambda match: names if match[1] is None else match[form], template))
+    refs = [parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]
+    names = listed(_names(refs), NAMED)
+
+    def fill(field: re.Match[str]) -> str:
+        singular, plural_form = field.groups()
+        if singular is None:
+            return names
+        return singular if len(objects) == 1 else plural_form
+
+    return one_line(_FIELD.sub(fill, template))
 
 
 def omission(count: int) -> str:
