@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Finding, Result
 
 WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})
+_JUDGED = frozenset({Verdict.PASSED, Verdict.FAILED})
 _WORKLOAD_CHECK = "AVL-WRK-001"
 """The check that has one subject for each workload that should run."""
 
@@ -28,49 +29,61 @@ def all_kept(result: Result) -> bool:
 
 def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]:
     """Returns the findings that are about a namespaced object, each after that object."""
-    return [
-        (ref, f)
-        for f in findings
-        if (ref := legacy_findings.namespaced_object(f.object, f.subject))
-    ]
+    pairs = []
+    for finding in findings:
+        ref = legacy_findings.namespaced_object(finding.object, finding.subject)
+        if ref:
+            pairs.append((ref, finding))
+    return pairs
+
+
+def _is_complete(result: Result) -> bool:
+    has_verdict = result.verdict in _JUDGED or result.inconclusive_accepted
+    return has_verdict and all_kept(result) and not result.unfinished
+
+
+def _namespace_limit(results: list[Result]) -> list[str]:
+    """Returns the namespaces that the results are limited to. Empty if one of them has no limit."""
+    namespaces: set[str] = set()
+    for result in results:
+        if result.suite != "availability" or not result.namespaces:
+            return []
+        namespaces.update(result.namespaces)
+    return sorted(namespaces)
+
+
+def _is_only_prediction(result: Result) -> bool:
+    """A copy shows the configuration of a cluster, but cannot resolve what an experiment found on the cluster."""
+    return result.on_copy and (result.impact != "observe" or result.verdict not in _JUDGED)
 
 
 class Coverage:
     """The results of one check on one cluster."""
 
     def __init__(self, results: list[Result]) -> None:
-        judged = {Verdict.PASSED, Verdict.FAILED}
-        self.complete = bool(results) and all(
-            (result.verdict in judged or result.inconclusive_accepted)
-            and all_kept(result)
-            and not result.unfinished
-            for result in results
-        )
+        self.complete = bool(results) and all(map(_is_complete, results))
         """The check finished with a verdict, and the record has all of its findings."""
+        self.namespaces = _namespace_limit(results)
+        """The namespaces that ``--namespace`` limited the check to; empty without a limit."""
         self.unjudged: set[str] = set()
         """The subjects that were skipped or inconclusive, except those in `exempt`."""
         self.exempt: dict[str, str] = {}
         """The subjects that the check read and does not apply to, each with the reason."""
         for result in results:
             for finding in result.findings:
-                if finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
-                    self.exempt[stable(finding.subject)] = finding.seen
-                elif finding.verdict not in judged:
-                    self.unjudged.add(stable(finding.name or finding.subject))
-                    # The sources of connections are grouped differently whenever one of them gets another verdict.
-                    self.unjudged.update(connections.pairs(stable(finding.subject)))
+                self._add(finding)
 
-        scopes = [result.namespaces if result.suite == "availability" else () for result in results]
-        self.namespaces = (
-            sorted({name for scope in scopes for name in scope}) if all(scopes) else []
-        )
-        """The namespaces that ``--namespace`` limited the check to; empty without a limit."""
         self._filtered_out = any(result.left_out for result in results)
-        self._unproved = any(
-            r.on_copy and (r.impact != "observe" or r.verdict not in judged) for r in results
-        )
-        """A copy shows the configuration of a cluster, but cannot resolve what a trial found on the cluster itself."""
+        self._unproved = any(map(_is_only_prediction, results))
         self._selections = [result.selection for result in results]
+
+    def _add(self, finding: Finding) -> None:
+        if finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
+            self.exempt[stable(finding.subject)] = finding.seen
+        elif finding.verdict not in _JUDGED:
+            self.unjudged.add(stable(finding.name or finding.subject))
+            # The sources of connections are grouped differently whenever one of them gets another verdict.
+            self.unjudged.update(connections.pairs(stable(finding.subject)))
 
     def in_scope(self, subject: str) -> bool:
         """Whether ``--namespace`` includes everything that a subject, or an exception's pattern, can match."""
@@ -132,32 +145,42 @@ class Workloads:
     """The workloads that the read-only availability checks saw on one cluster."""
 
     def __init__(self, results: list[Result]) -> None:
-        results = [
-            result
-            for result in results
-            if (result.suite, result.impact) == ("availability", "observe")
-        ]
-        refs = (ref for result in results for ref, _ in with_objects(result.findings))
-        self.mentioned = {str(ref) for ref in refs if ref.kind in WORKLOAD_KINDS}
-        """The Deployments and StatefulSets in any subject, even if they are scaled to 0."""
-        listing = next((r for r in results if r.check == _WORKLOAD_CHECK and r.findings), None)
-        findings = listing.findings if listing else ()
-        unnamed = max(0, sum(listing.subjects.values()) - len(findings)) if listing else 0
-        self.complete = (
-            listing is not None and Coverage([listing]).complete and not (unnamed or listing.teams)
-        )
-        """Whether `running` has every workload of `namespaces`. A record keeps only 50 passed subjects of a check."""
-        subjects = with_objects(findings)
-        self.stopped = {
-            str(ref) for ref, finding in subjects if legacy_findings.is_scaled_to_zero(finding)
-        }
-        listed = {str(ref) for ref, _ in subjects if ref.kind != "Pod"} - self.stopped
-        self.running = listed if self.complete else listed | (self.mentioned - self.stopped)
-        self.count = len(listed) + unnamed
-        """The number of workloads that should run, whether the record names them or not."""
+        results = [r for r in results if r.suite == "availability" and r.impact == "observe"]
         self.namespaces = results[0].namespaces if results else ()
         """The namespaces that the run was limited to; empty without a limit."""
-        self.started = listing.started if listing else ""
+        self.mentioned: set[str] = set()
+        """The Deployments and StatefulSets in any subject, even if they are scaled to 0."""
+        for result in results:
+            for ref, _ in with_objects(result.findings):
+                if ref.kind in WORKLOAD_KINDS:
+                    self.mentioned.add(str(ref))
+
+        self.complete = False
+        """Whether `running` has every workload of `namespaces`. A record keeps only 50 passed subjects of a check."""
+        self.stopped: set[str] = set()
+        self.running: set[str] = set()
+        self.count = 0
+        """The number of workloads that should run, whether the record names them or not."""
+        self.started = ""
+
+        listing = next((r for r in results if r.check == _WORKLOAD_CHECK and r.findings), None)
+        if listing:
+            self._read_listing(listing)
+        if not self.complete:
+            self.running |= self.mentioned - self.stopped
+
+    def _read_listing(self, listing: Result) -> None:
+        for ref, finding in with_objects(listing.findings):
+            if legacy_findings.is_scaled_to_zero(finding):
+                self.stopped.add(str(ref))
+            if ref.kind != "Pod":
+                self.running.add(str(ref))
+        self.running -= self.stopped
+
+        unnamed = max(0, sum(listing.subjects.values()) - len(listing.findings))
+        self.count = len(self.running) + unnamed
+        self.complete = Coverage([listing]).complete and not (unnamed or listing.teams)
+        self.started = listing.started
 
     def in_scope(self, namespace: str) -> bool:
         return not self.namespaces or namespace in self.namespaces

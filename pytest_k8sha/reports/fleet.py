@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster import VERBS
@@ -56,34 +56,44 @@ class FleetView:
 
 def fleet(results: Iterable[Result]) -> FleetView | None:
     """Returns the most recent fleet overview, or None."""
-    with_table = [
-        result
-        for result in results
-        if result.tables.get(NAME) and "state" in result.tables[NAME][0]
-    ]
-    if not with_table:
+    candidates = [result for result in results if _has_overview(result)]
+    if not candidates:
         return None
 
-    newest = max(with_table, key=lambda result: result.started)
+    newest = max(candidates, key=lambda result: result.started)
     rows = newest.tables[NAME]
-    columns = [
-        *filter(rows[0].__contains__, COLUMNS),
-        *(key for key in rows[0] if key not in {*FRAME, *COLUMNS}),
-    ]
-    members = [
-        Member(
-            str(row.get("cluster", "")),
-            str(row.get("state", "")),
-            LOOKS.get(str(row.get("state", ""))),
-            [str(row.get(column, "")) for column in columns],
-            str(row.get("remarks", "")).splitlines(),
-        )
-        for row in rows[:SHOWN]
-    ]
-    rights_rows = newest.tables.get(RIGHTS, [])[:SHOWN]
-    kinds = [key for key in rights_rows[0] if key != "cluster"] if rights_rows else []
-    rights = {
-        str(row.get("cluster", "")): [str(row.get(kind, "")) for kind in kinds]
-        for row in rights_rows
-    }
+    # A record sorts the keys of a row alphabetically, so the known columns are put back in their order.
+    columns = [key for key in COLUMNS if key in rows[0]]
+    columns += [key for key in rows[0] if key not in FRAME and key not in COLUMNS]
+    members = [_member(row, columns) for row in rows[:SHOWN]]
+
+    kinds, rights = _rights(newest.tables.get(RIGHTS, [])[:SHOWN])
     return FleetView(newest, columns, members, len(rows) - len(members), kinds, rights)
+
+
+def _has_overview(result: Result) -> bool:
+    rows = result.tables.get(NAME, [])
+    return bool(rows) and "state" in rows[0]
+
+
+def _member(row: dict[str, Any], columns: list[str]) -> Member:
+    state = _cell(row, "state")
+    cells = [_cell(row, column) for column in columns]
+    remarks = _cell(row, "remarks").splitlines()
+    return Member(_cell(row, "cluster"), state, LOOKS.get(state), cells, remarks)
+
+
+def _rights(rows: list[dict[str, Any]]) -> tuple[list[str], dict[str, list[str]]]:
+    """Returns the kinds of the table, and the permissions on each of them by cluster."""
+    if not rows:
+        return [], {}
+
+    kinds = [key for key in rows[0] if key != "cluster"]
+    rights = {}
+    for row in rows:
+        rights[_cell(row, "cluster")] = [_cell(row, kind) for kind in kinds]
+    return kinds, rights
+
+
+def _cell(row: dict[str, Any], column: str) -> str:
+    return str(row.get(column, ""))

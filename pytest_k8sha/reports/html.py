@@ -135,72 +135,94 @@ def render(
     """Returns the page as HTML, optionally with the changes since an earlier report and the accepted findings."""
     from markupsafe import Markup
 
-    style = "".join(path.read_text("utf-8") for path in sorted(TEMPLATES.glob("*.css")))
-    script = (TEMPLATES / "page.js").read_text("utf-8")
     anchors = _anchors(model.groups)
     todo = todo_view(model, anchors)
-    full, brief = _failures(model, anchors, FAILURE_BUDGET - len(todo.data) * 2 // 5)
-    return _environment().get_template("report.html.j2").render(
-        model=model,
-        headline=labels.headline(model),
+    failures, brief = _failures(model, anchors, FAILURE_BUDGET - len(todo.data) * 2 // 5)
+    checks = {group.name: group.newest for group in model.groups}
+    passed = [group for group in model.groups if group.of(Verdict.PASSED)]
+    maps = {name: graph for name, graph in model.dependencies.items() if graph.edges or graph.gaps}
+
+    template = _environment().get_template("report.html.j2")
+    return template.render(
+        _overview(model, comparison),
+        **_assets(),
         todo=todo,
         problem_data=Markup(todo.data),  # noqa: S704 - JSON without "<"
         chart=chart(todo.open),
-        checks={group.name: group.newest for group in model.groups},
-        unjudged_critical=labels.unjudged_critical(model),
-        failures=full,
+        checks=checks,
+        failures=failures,
         brief=brief,
         matrix=_matrix(model, anchors),
-        passed=[group for group in model.groups if group.of(Verdict.PASSED)],
+        passed=passed,
         inconclusive=model.with_verdict(Verdict.INCONCLUSIVE),
-        not_evaluated=by_reason(model.with_verdict(Verdict.NOT_EVALUATED)),
         skipped=skipped.results(model),
         tables=drawn(model.results),
         availability=section(model.results),
-        comparison=comparison,
         exceptions=exceptions,
         anchor_of=anchors.get,
         answers=answer.answers(model),
         is_whatif=answer.is_whole_run(model),
         heat_map=heat_map,
-        maps={name: m for name, m in model.dependencies.items() if m.edges or m.gaps},
+        maps=maps,
         usages=usages(model.results),
         fleet=fleet(model.results),
-        style=Markup(style),  # noqa: S704 - files of this package
-        script=Markup(script),  # noqa: S704
-        style_hash=_csp_hash(style),
-        script_hash=_csp_hash(script),
         made=clock.wall(),
         version=__version__,
-    )  # fmt: skip
+    )
+
+
+def _overview(model: ReportModel, comparison: Comparison | None) -> dict[str, Any]:
+    """Returns the template variables that the page and the printable summary share."""
+    return {
+        "model": model,
+        "headline": labels.headline(model),
+        "comparison": comparison,
+        "unjudged_critical": labels.unjudged_critical(model),
+        "not_evaluated": by_reason(model.with_verdict(Verdict.NOT_EVALUATED)),
+    }
+
+
+def _assets() -> dict[str, str]:
+    """Returns the inline style and script, with the hashes by which the Content Security Policy allows them."""
+    from markupsafe import Markup
+
+    style = "".join(path.read_text("utf-8") for path in sorted(TEMPLATES.glob("*.css")))
+    script = (TEMPLATES / "page.js").read_text("utf-8")
+    return {
+        "style": Markup(style),  # noqa: S704 - files of this package
+        "script": Markup(script),  # noqa: S704
+        "style_hash": _csp_hash(style),
+        "script_hash": _csp_hash(script),
+    }
 
 
 def document(template: str, footer: str, **context: Any) -> str:
     """Renders a template from ``templates/print``: an A4 document without scripts, with ``footer`` on each page."""
     from markupsafe import Markup
 
+    # The footer becomes a CSS string. Escaping every character keeps it from ending the string or the element.
     escaped = "".join(f"\\{ord(character):x} " for character in footer[:130])
-    style = (TEMPLATES / "print" / "style.css").read_text(
-        "utf-8"
-    ) + f'@page{{@bottom-left{{content:"{escaped}"}}}}'
+    style = (TEMPLATES / "print" / "style.css").read_text("utf-8")
+    style += f'@page{{@bottom-left{{content:"{escaped}"}}}}'
+
     context |= {"style": Markup(style), "style_hash": _csp_hash(style), "version": __version__}  # noqa: S704
     return _environment().get_template(f"print/{template}.html.j2").render(context)
 
 
 def render_summary(model: ReportModel, comparison: Comparison | None = None) -> str:
     """Returns the printable summary: the outcome, the to-do list, the totals and the failed checks."""
+    run_ids = [run.id for run in model.runs]
+    runs = labels.listed(run_ids, 2) if run_ids else "unknown"
+    critical = [group for group in model.open_failures if group.severity == "critical"]
+    other = [group for group in model.open_failures if group.severity != "critical"]
     return document(
         "summary",
-        f"k8sha report · run {labels.listed([run.id for run in model.runs], 2) if model.runs else 'unknown'}",
-        model=model,
-        headline=labels.headline(model),
-        comparison=comparison,
+        f"k8sha report · run {runs}",
+        **_overview(model, comparison),
         todo=todo_list(problems(model)),
-        critical=[group for group in model.open_failures if group.severity == "critical"],
-        other=[group for group in model.open_failures if group.severity != "critical"],
+        critical=critical,
+        other=other,
         skipped=skipped.lines(model, 8)[1:],
-        unjudged_critical=labels.unjudged_critical(model),
-        not_evaluated=by_reason(model.with_verdict(Verdict.NOT_EVALUATED)),
     )
 
 
@@ -234,20 +256,51 @@ def _environment() -> Environment:
         bytecode_cache=Compiled(Settings.from_environment().cache / "templates"),
     )
     env.filters.update(
-        cut=cut, seconds=labels.seconds, rate=labels.rate, figure=labels.figure, when=when, words=_words,
+        cut=cut,
+        figure=labels.figure,
         listed=labels.listed,
-        slug=lambda verdict: "none" if verdict is None else str(verdict).replace(" ", "-"),
-        of=lambda results, verdict: [result for result in results if result.verdict == verdict],
-        sum_duration=lambda results: sum(result.duration for result in results),
-    )  # fmt: skip
+        of=_with_verdict,
+        rate=labels.rate,
+        seconds=labels.seconds,
+        slug=_css_class,
+        sum_duration=_total_duration,
+        when=when,
+        words=_words,
+    )
     env.globals.update(
-        V=Verdict, verdicts=list(WORST_FIRST), severities=SEVERITIES, meaning=labels.MEANING, advice=labels.advice,
-        plural=labels.plural, judged=labels.judged,
-        first_seen=labels.first_seen, bar=_bar, rank=severity_rank, together=together,
-        interval=interval, called=called, measured=measured, copy_notice=copies.notice, command=commands.command,
-        map_drawing=drawing, map_text=map_text, parts_of=parts_of,
-    )  # fmt: skip
+        V=Verdict,
+        advice=labels.advice,
+        bar=_bar,
+        called=called,
+        command=commands.command,
+        copy_notice=copies.notice,
+        first_seen=labels.first_seen,
+        interval=interval,
+        judged=labels.judged,
+        map_drawing=drawing,
+        map_text=map_text,
+        meaning=labels.MEANING,
+        measured=measured,
+        parts_of=parts_of,
+        plural=labels.plural,
+        rank=severity_rank,
+        severities=SEVERITIES,
+        together=together,
+        verdicts=list(WORST_FIRST),
+    )
     return env
+
+
+def _with_verdict(results: Iterable[Result], verdict: Verdict) -> list[Result]:
+    return [result for result in results if result.verdict == verdict]
+
+
+def _css_class(verdict: Verdict | None) -> str:
+    return "none" if verdict is None else str(verdict).replace(" ", "-")
+
+
+def _total_duration(results: Iterable[Result]) -> float:
+    return sum(result.duration for result in results)
 
 
 def when(text: str) -> str:
@@ -361,24 +414,22 @@ def _common(findings: list[Finding], name: str, own_text: str) -> str:
 
 def _diagnostics(data: dict[str, Any]) -> list[tuple[str, str]]:
     """Returns a section for each name. Lists of lines are joined, and other non-text values become JSON."""
-    texts = []
+    sections = []
     for name, value in data.items():
-        if isinstance(value, list) and all(isinstance(line, str) for line in value):
-            value = "\n".join(value)
+        if isinstance(value, str):
+            text = value
+        elif isinstance(value, list) and all(isinstance(line, str) for line in value):
+            text = "\n".join(value)
+        else:
+            text = json.dumps(value, indent=2, ensure_ascii=False)
 
-        texts.append(
-            (
-                name,
-                value
-                if isinstance(value, str)
-                else json.dumps(value, indent=2, ensure_ascii=False),
-            )
-        )
-
-    return [(name, cut(text, DIAGNOSTICS_LIMIT)) for name, text in texts if text]
+        if text:
+            sections.append((name, cut(text, DIAGNOSTICS_LIMIT)))
+    return sections
 
 
 def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
+    """Returns a row for each check, with a cell for each cluster."""
     matrix = Matrix({}, {}, 0)
     fold = len(model.groups) > PASSED_FOLD
     for count, group in enumerate(model.groups, 1):
@@ -388,10 +439,8 @@ def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
             continue
 
         cells = [_cell(group.by_cluster.get(cluster.name, [])) for cluster in model.clusters]
-        row = Row(group, anchors[group.name], cells)
-        (matrix.folded if all_passed and fold else matrix.open).setdefault(group.suite, []).append(
-            row
-        )
+        rows = matrix.folded if all_passed and fold else matrix.open
+        rows.setdefault(group.suite, []).append(Row(group, anchors[group.name], cells))
     return matrix
 
 
@@ -400,17 +449,13 @@ def _cell(results: list[Result]) -> Cell:
         return Cell(None, 0, "")
 
     verdict = together(results)
-    matching = [result for result in results if result.verdict is verdict]
-    note = ""
-    if verdict is Verdict.FAILED:
-        accepted = all(result.accepted for result in matching)
-        note = (
-            "accepted"
-            if accepted
-            else labels.plural(sum(r.failed_subjects for r in matching), "subject")
-        )
-    elif len(results) > 1:
-        note = f"{len(matching)} of {len(results)}"
+    matching = _with_verdict(results, verdict)
+    if verdict is not Verdict.FAILED:
+        note = f"{len(matching)} of {len(results)}" if len(results) > 1 else ""
+    elif all(result.accepted for result in matching):
+        note = "accepted"
+    else:
+        note = labels.plural(sum(result.failed_subjects for result in matching), "subject")
 
     if verdict is not Verdict.NOT_EVALUATED and any(result.on_copy for result in matching):
         note = f"{note} on a copy".strip()

@@ -6,7 +6,7 @@ import re
 import textwrap
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import chain, zip_longest
+from itertools import zip_longest
 from unicodedata import east_asian_width
 
 from pytest_k8sha.core import commands
@@ -29,9 +29,13 @@ class Part:
 
 def fit(parts: Sequence[Part], limit: int) -> list[str]:
     """Returns the lines of the longest versions that fit into ``limit`` rows together, in the order of the parts."""
+    candidates = []
+    for part in parts:
+        candidates += [(priority, part, lines) for priority, lines in part.versions]
+    candidates.sort(key=lambda candidate: candidate[0])
+
     chosen: dict[int, Sequence[str]] = {}
-    candidates = [(priority, part, lines) for part in parts for priority, lines in part.versions]
-    for _, part, lines in sorted(candidates, key=lambda candidate: candidate[0]):
+    for _, part, lines in candidates:
         extra = rows(lines) - rows(chosen.get(id(part), ()))
         if extra <= limit and (part.after is None or id(part.after) in chosen):
             chosen[id(part)] = lines
@@ -67,26 +71,26 @@ def wrap(
     ``suffix`` is appended without a line break in it. ``if_cut`` replaces it if the text had to be shortened.
     """
     text = one_line(text)
-    indent = " " * len(first)
+    # `textwrap` counts characters. If any takes two columns, assume that all do.
     scale = 1 if _width(text) == len(text) else 2
     room = COLUMNS - len(first)
     lines = _lines(text, room // scale) or [""]
     if suffix and _width(lines[-1] + suffix) > room:
         lines.append("")
+
     if limit is not None and len(lines) > limit:
         suffix = if_cut or suffix
+        last = lines[limit - 1]
+        lines = lines[: limit - 1]
         kept = (room - _width(suffix)) // scale - 1
         if kept < 20:  # the suffix gets a line of its own
-            lines = [
-                *lines[: limit - 1],
-                f"{commands.truncate(lines[limit - 1], room // scale - 1)}…",
-                "",
-            ]
+            lines += [f"{commands.truncate(last, room // scale - 1)}…", ""]
         else:
-            lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], kept).rstrip()}…"]
+            lines.append(f"{commands.truncate(last, kept).rstrip()}…")
 
     lines[-1] = (lines[-1] + suffix).strip()
-    return [printable((indent if number else first) + line) for number, line in enumerate(lines)]
+    indent = " " * len(first)
+    return [printable(first + lines[0]), *(printable(indent + line) for line in lines[1:])]
 
 
 def listing(entries: Sequence[str], command: str) -> Part:
@@ -103,39 +107,67 @@ def table(
     columns: Sequence[str], body: Iterable[Sequence[object]], limit: int
 ) -> tuple[list[str], list[str]]:
     """Returns the lines of the heading and of the body of a table. The widest columns wrap until it fits ``limit``."""
-    texts = [
-        map(one_line, columns),
-        *([printable(str(cell)).expandtabs() for cell in row] for row in body),
-    ]
-    cells = [[text.split("\n") for text in row] for row in texts]
-    padding = [(n > 0) + (n < len(columns) - 1) for n in range(len(columns))]
-    widths = [
-        max(_width(line) for row in cells for line in row[n]) + pad for n, pad in enumerate(padding)
-    ]
-    limit = max(0, limit - len(columns) - 1)  # a space before, between and after the columns
-    widths = [min(width, limit) for width in widths]
-    while (excess := sum(widths) - limit) > 0:
-        widest = [n for n, width in enumerate(widths) if width == max(widths)]
-        step = max(widths) - max({0, *widths} - {max(widths)})
-        for done, n in enumerate(widest):
-            share = min(step, round(excess / (len(widest) - done)))
-            widths[n], excess = widths[n] - share, excess - share
+    heading = [one_line(column).split("\n") for column in columns]
+    cells = [[_cell_lines(cell) for cell in row] for row in body]
+    widths = _column_widths([heading, *cells], limit)
 
-    room = [max(1, width - pad) for width, pad in zip(widths, padding, strict=True)]
+    rule = " " + "───".join("─" * width for width in widths) + " "
+    blank = " " * len(rule)
+    body_lines = []
+    for row in cells:
+        body_lines += _row_lines(row, widths)
+    return [blank, *_row_lines(heading, widths)], [rule, *body_lines, blank]
 
-    def lines(row: list[list[str]]) -> list[str]:
-        wrapped = [
-            [part for line in cell for part in _fold(line, n)]
-            for cell, n in zip(row, room, strict=True)
-        ]
-        grid = (zip(parts, room, strict=True) for parts in zip_longest(*wrapped, fillvalue=""))
-        return [
-            f" {'   '.join(text + ' ' * (n - _width(text)) for text, n in line)} " for line in grid
-        ]
 
-    rule = f" {'───'.join('─' * n for n in room)} "
-    heading, *rest = map(lines, cells)
-    return [" " * len(rule), *heading], [rule, *chain(*rest), " " * len(rule)]
+def _cell_lines(value: object) -> list[str]:
+    return printable(str(value)).expandtabs().split("\n")
+
+
+def _column_widths(cells: list[list[list[str]]], limit: int) -> list[int]:
+    """Returns the room for text in each column. ``cells`` has the lines of each cell, by row and column."""
+    count = len(cells[0])
+    available = max(0, limit - count - 1)  # a space before, between and after the columns
+
+    paddings = []
+    widths = []
+    for column in range(count):
+        # A further space on each side that has a neighbour.
+        padding = (column > 0) + (column < count - 1)
+        longest = max(_width(line) for row in cells for line in row[column])
+        paddings.append(padding)
+        widths.append(min(longest + padding, available))
+
+    while sum(widths) > available:
+        _shrink_widest(widths, sum(widths) - available)
+    return [max(1, width - padding) for width, padding in zip(widths, paddings, strict=True)]
+
+
+def _shrink_widest(widths: list[int], excess: int) -> None:
+    """Takes up to ``excess`` from the widest columns in equal shares, but no more than their lead over the next."""
+    maximum = max(widths)
+    lead = maximum - max((width for width in widths if width < maximum), default=0)
+    widest = [column for column, width in enumerate(widths) if width == maximum]
+    for done, column in enumerate(widest):
+        share = min(lead, round(excess / (len(widest) - done)))
+        widths[column] -= share
+        excess -= share
+
+
+def _row_lines(row: list[list[str]], widths: list[int]) -> list[str]:
+    """Wraps the cells of a row, and puts them side by side."""
+    wrapped = []
+    for cell, width in zip(row, widths, strict=True):
+        wrapped.append([part for line in cell for part in _fold(line, width)])
+
+    lines = []
+    for parts in zip_longest(*wrapped, fillvalue=""):
+        padded = [_pad(text, width) for text, width in zip(parts, widths, strict=True)]
+        lines.append(f" {'   '.join(padded)} ")
+    return lines
+
+
+def _pad(text: str, width: int) -> str:
+    return text + " " * (width - _width(text))
 
 
 def _fold(text: str, width: int) -> list[str]:
@@ -149,15 +181,16 @@ def _fold(text: str, width: int) -> list[str]:
 def _lines(text: str, width: int) -> list[str]:
     """Wraps text. A command in backticks stays on one line, even if it is wider, so that it can be copied."""
     joined = commands.replace_spaces(text, "\0")
+    has_command = joined != text
+
     lines = []
     for line in textwrap.wrap(
-        joined, width, break_on_hyphens=False, break_long_words=joined == text
+        joined, width, break_on_hyphens=False, break_long_words=not has_command
     ):
-        lines += (
-            [line.replace("\0", " ")]
-            if "\0" in line
-            else textwrap.wrap(line, width, break_on_hyphens=False)
-        )
+        if "\0" in line:
+            lines.append(line.replace("\0", " "))
+        else:
+            lines += textwrap.wrap(line, width, break_on_hyphens=False)
     return lines
 
 

@@ -11,7 +11,15 @@ from dataclasses import replace
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.reports import exposure
-from pytest_k8sha.reports.model import ClusterView, Finding, ReportModel, Result, RunView, Selection
+from pytest_k8sha.reports.model import (
+    ClusterView,
+    Finding,
+    ReportModel,
+    Result,
+    RunView,
+    Selection,
+    Teardown,
+)
 from pytest_k8sha.reports.owners import APPLIED_FACT, TEAMS_FACT, Owners, by_cluster, namespace_of
 from pytest_k8sha.reports.team_scope import Relation, Scope
 
@@ -53,11 +61,18 @@ def require(selection: Selection, teams: Collection[str], namespaces: Collection
 
 def team_names(model: ReportModel) -> list[str]:
     """Returns the teams that own a namespace or a finding. Empty for the records of earlier releases."""
-    names = {team for owners in _recorded_owners(model).values() for team in owners.names}
-    names.update(model.selection.teams or ([PLATFORM] if names else []))
-    return sorted(
-        names.union(finding.team for result in model.results for finding in result.findings) - {""}
-    )
+    names: set[str] = set()
+    for owners in _recorded_owners(model).values():
+        names.update(owners.names)
+
+    if model.selection.teams:
+        names.update(model.selection.teams)
+    elif names:
+        names.add(PLATFORM)
+
+    for result in model.results:
+        names.update(finding.team for finding in result.findings)
+    return sorted(names - {""})
 
 
 def namespace_names(model: ReportModel) -> set[str]:
@@ -79,62 +94,64 @@ def narrow(model: ReportModel, selection: Selection) -> ReportModel:
     owners = _owners(model)
     namespaces = namespace_names(model)
     scopes = {name: Scope(selection, of_cluster, namespaces) for name, of_cluster in owners.items()}
-    fleet = scopes[""]
+    fleet = scopes[""]  # for what belongs to no single cluster
 
-    def narrowed(result: Result) -> Result:
-        if result.selection == selection:
-            return replace(result)
-        return scopes.get(result.cluster, fleet).narrow(result)
+    results = []
+    for result in model.results:
+        if result.selection == selection:  # the run filtered it already
+            results.append(replace(result))
+        else:
+            results.append(scopes.get(result.cluster, fleet).narrow(result))
 
-    results = list(map(narrowed, model.results))
-    clusters = [
-        _cluster(
-            cluster,
-            [result for result in results if result.cluster == cluster.name],
-            scopes[cluster.name],
-        )
-        for cluster in model.clusters
-    ]
+    clusters = [_narrow_cluster(view, results, scopes[view.name]) for view in model.clusters]
+    runs = model.runs
+    if any(result.left_out for result in results):
+        runs = [_without_exit_status(run) for run in runs]
+
+    dependencies = {}
+    for name, graph in model.dependencies.items():
+        dependencies[name] = scopes.get(name, fleet).narrow_map(graph)
+
     filtered = replace(
         model,
         results=results,
         clusters=clusters,
-        runs=[_run(run) for run in model.runs]
-        if any(result.left_out for result in results)
-        else model.runs,
-        teardowns=[
-            replace(t, what=fleet.mask(t.what), problem=fleet.mask(t.problem))
-            for t in model.teardowns
-        ],
-        notes=[
-            note
-            for note in model.notes
-            if note != model.filter_notice and not fleet.names_others(note)
-        ],
+        runs=runs,
+        teardowns=[_mask_teardown(teardown, fleet) for teardown in model.teardowns],
+        notes=_narrow_notes(model, fleet),
         selection=selection,
         owners=owners,
-        dependencies={
-            name: scopes.get(name, fleet).narrow_map(m) for name, m in model.dependencies.items()
-        },
+        dependencies=dependencies,
     )
     filtered.notes.append(filtered.filter_notice)
     return filtered
 
 
-def _cluster(cluster: ClusterView, results: list[Result], scope: Scope) -> ClusterView:
+def _mask_teardown(teardown: Teardown, scope: Scope) -> Teardown:
+    return replace(teardown, what=scope.mask(teardown.what), problem=scope.mask(teardown.problem))
+
+
+def _narrow_notes(model: ReportModel, scope: Scope) -> list[str]:
+    """Drops the notes that name other teams, and the one about an earlier filter."""
+    notice = model.filter_notice
+    return [note for note in model.notes if note != notice and not scope.names_others(note)]
+
+
+def _narrow_cluster(cluster: ClusterView, results: list[Result], scope: Scope) -> ClusterView:
+    """Returns a cluster with its share of the filtered results, and without the namespaces of other teams."""
     facts = dict(cluster.facts)
     facts.pop(APPLIED_FACT, None)
     if TEAMS_FACT in facts:
-        facts[TEAMS_FACT] = {
-            name: team for name, team in scope.owners.teams.items() if name in scope.own_namespaces
-        }
+        teams = scope.owners.teams
+        facts[TEAMS_FACT] = {name: teams[name] for name in teams if name in scope.own_namespaces}
     if isinstance(facts.get("problem"), str):
         facts["problem"] = scope.mask(facts["problem"])
 
-    return ClusterView(cluster.name, results, facts, cluster.uids)
+    own_results = [result for result in results if result.cluster == cluster.name]
+    return ClusterView(cluster.name, own_results, facts, cluster.uids)
 
 
-def _run(run: RunView) -> RunView:
+def _without_exit_status(run: RunView) -> RunView:
     """Removes an exit status that only results explain, since those may be filtered out."""
     if run.exitstatus == 1 and run.other_failures == 0:
         return replace(run, exitstatus=None)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import chain, pairwise
 from statistics import fmean
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
 from pytest_k8sha.core.grouping import grouped
@@ -37,20 +37,31 @@ class Drawing:
 
 def drawings(dependencies: DependencyMap, budget: int) -> Iterator[Drawing]:
     """Yields drawings with at most ``budget`` calls in all."""
-    single = {
-        service: names[0] for service, names in dependencies.backends.items() if len(names) == 1
-    }
-    ends = ((edge, single.get(edge.target, edge.target)) for edge in dependencies.edges)
-    calls = grouped(((edge.caller, target), edge) for edge, target in ends if target != edge.caller)
+    calls = _calls(dependencies)
     is_small = len(calls) <= MAX_CALLS // 2
-    groups = grouped(
-        ("All calls" if is_small else f"Calls from {parts_of(call[0])[1]}", call) for call in calls
-    )
+    groups: dict[str, list[Call]] = {}
+    for call in calls:
+        title = "All calls" if is_small else f"Calls from {parts_of(call[0])[1]}"
+        groups.setdefault(title, []).append(call)
+
     for title, members in sorted(groups.items()):
         if budget > 0:
             drawing = Drawing(title, {call: calls[call] for call in members[:budget]})
-            yield _laid_out(drawing) if len(drawing.calls) <= MAX_CALLS else drawing
+            if len(drawing.calls) <= MAX_CALLS:
+                _lay_out(drawing)
+            yield drawing
         budget -= len(members)
+
+
+def _calls(dependencies: DependencyMap) -> dict[Call, list[Edge]]:
+    """Groups the edges by caller and target. A call of a workload to itself is left out."""
+    calls: dict[Call, list[Edge]] = {}
+    for edge in dependencies.edges:
+        backends = dependencies.backends.get(edge.target, ())
+        target = backends[0] if len(backends) == 1 else edge.target
+        if target != edge.caller:
+            calls.setdefault((edge.caller, target), []).append(edge)
+    return calls
 
 
 def _columns(calls: list[Call]) -> dict[str, int]:
@@ -67,44 +78,84 @@ def _columns(calls: list[Call]) -> dict[str, int]:
     return {node: column(node) for call in calls for node in reversed(call)}
 
 
-def _laid_out(drawing: Drawing) -> Drawing:
-    """A call that skips a column gets a slot in it, so that it crosses no box. Calls to one target share these."""
-    columns = _columns([*drawing.calls])
-    chains = {}
-    for call in drawing.calls:
-        left, right = sorted(call, key=columns.__getitem__)
-        between = ((column, right, False) for column in range(columns[left] + 1, columns[right]))
-        chains[call] = [(columns[left], left, True), *between, (columns[right], right, True)]
+class _Slot(NamedTuple):
+    """A place in a column: for the box of a node, or for the lines that pass through on their way to it."""
 
-    before = grouped((b, a) for chain in chains.values() for a, b in pairwise(chain))
-    middle: dict[tuple[int, str, bool], int] = {}
-    slots = grouped(
-        (slot[0], slot)
-        for slot in dict.fromkeys(slot for chain in chains.values() for slot in chain)
-    )
-    for column, members in sorted(slots.items()):
+    column: int
+    node: str
+    is_box: bool
+
+    @property
+    def left(self) -> int:
+        return self.column * _COLUMN + 2
+
+
+def _lay_out(drawing: Drawing) -> None:
+    """Sets the boxes, the paths and the size of a drawing."""
+    columns = _columns(list(drawing.calls))
+    routes = {call: _route(call, columns) for call in drawing.calls}
+    middles = _middles(list(routes.values()))
+
+    for slot, middle in middles.items():
+        if slot.is_box:
+            drawing.boxes[slot.node] = slot.left, middle - HEIGHT // 2
+
+    for call, route in routes.items():
+        drawing.paths[call] = _path(route, middles, is_backward=route[0].node != call[0])
+
+    last_column = max(slot.column for slot in middles)
+    drawing.size = last_column * _COLUMN + WIDTH + 4, max(middles.values()) + HEIGHT
+
+
+def _route(call: Call, columns: dict[str, int]) -> list[_Slot]:
+    """Returns the slots of a call, from left to right. It gets one in each column that it skips, so that it crosses no
+    box. Calls to one target share these."""
+    left, right = sorted(call, key=lambda node: columns[node])
+    route = [_Slot(columns[left], left, is_box=True)]
+    for column in range(columns[left] + 1, columns[right]):
+        route.append(_Slot(column, right, is_box=False))
+    route.append(_Slot(columns[right], right, is_box=True))
+    return route
+
+
+def _middles(routes: list[list[_Slot]]) -> dict[_Slot, int]:
+    """Stacks the slots of each column, and returns the y of the middle of each."""
+    predecessors: dict[_Slot, list[_Slot]] = {}
+    for route in routes:
+        for earlier, slot in pairwise(route):
+            predecessors.setdefault(slot, []).append(earlier)
+
+    middles: dict[_Slot, int] = {}
+
+    def preferred_y(slot: _Slot) -> float:
+        """Ordering slots by where their lines come from keeps the number of crossings low."""
+        if slot not in predecessors:
+            return 0
+        return fmean(middles[earlier] for earlier in predecessors[slot])
+
+    slots = dict.fromkeys(chain.from_iterable(routes))
+    by_column = grouped((slot.column, slot) for slot in slots)
+    for column in sorted(by_column):
         bottom = 0
-        heights = {
-            slot: fmean([middle[earlier] for earlier in before.get(slot, ())] or [0])
-            for slot in members
-        }
-        for slot in sorted(members, key=heights.__getitem__):
-            half = HEIGHT // 2 if slot[2] else 0
-            middle[slot] = bottom + _GAP + half
-            bottom = middle[slot] + half
-            if slot[2]:
-                drawing.boxes[slot[1]] = column * _COLUMN + 2, middle[slot] - half
+        for slot in sorted(by_column[column], key=preferred_y):
+            half = HEIGHT // 2 if slot.is_box else 0
+            middles[slot] = bottom + _GAP + half
+            bottom = middles[slot] + half
+    return middles
 
-    for call, chain in chains.items():
-        points = [(slot[0] * _COLUMN + 2 + x, middle[slot]) for slot in chain for x in (0, WIDTH)][
-            1:-1
-        ]
-        points = points if chain[0][1] == call[0] else [(x, y + 9) for x, y in reversed(points)]
-        curves = (
-            f"C{(x1 + x2) // 2},{y1} {(x1 + x2) // 2},{y2} {x2},{y2}"
-            for (x1, y1), (x2, y2) in pairwise(points)
-        )
-        drawing.paths[call] = f"M{points[0][0]},{points[0][1]}{''.join(curves)}"
 
-    drawing.size = max(slots) * _COLUMN + WIDTH + 4, max(middle.values()) + HEIGHT
-    return drawing
+def _path(route: list[_Slot], middles: dict[_Slot, int], *, is_backward: bool) -> str:
+    """Returns the SVG path from the edge of one box through the slots to the edge of the other."""
+    points = []
+    for slot in route:
+        points += [(slot.left, middles[slot]), (slot.left + WIDTH, middles[slot])]
+    points = points[1:-1]
+    if is_backward:  # a little lower, so that it does not hide the call in the other direction
+        points = [(x, y + 9) for x, y in reversed(points)]
+
+    x, y = points[0]
+    segments = [f"M{x},{y}"]
+    for (x1, y1), (x2, y2) in pairwise(points):
+        halfway = (x1 + x2) // 2
+        segments.append(f"C{halfway},{y1} {halfway},{y2} {x2},{y2}")
+    return "".join(segments)

@@ -5,82 +5,100 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.fault_table.table import Cell
-    from pytest_k8sha.reports.history.model import FixTimes, History, Point
+    from pytest_k8sha.reports.fault_table.table import Cell, Row
+    from pytest_k8sha.reports.history.model import Expiry, FixTimes, History, Point
     from pytest_k8sha.reports.history.tracker import Case
 
 
 def as_json(history: History) -> dict[str, Any]:
-    overall, by_severity, by_team = history.fix_times()
+    """Returns the history as JSON-serializable data."""
+    selection = {
+        "teams": history.teams,
+        "namespaces": history.namespaces,
+        "hidden_problems": history.hidden,
+    }
+    notes = [*history.notes, *history.faults.notes]
+    if history.copy_notice:
+        notes.append(history.copy_notice)
+
     return {
         "version": 1,
-        "filter": {
-            "teams": history.teams,
-            "namespaces": history.namespaces,
-            "hidden_problems": history.hidden,
-        },
+        "filter": selection,
         "nights": [_night(point) for point in history.points],
-        "open": [
-            _case(case) | {"accepted_until": history.accepted.get(case)} for case in history.open
-        ],
+        "open": [_open_case(case, history) for case in history.open],
         "closed": [_case(case) for case in history.closed],
-        "time_to_fix": {
-            **_times(overall),
-            "by_severity": {times.group: _times(times) for times in by_severity},
-            "by_team": {times.group: _times(times) for times in by_team},
-        },
-        "expiring_exceptions": [
-            e.rule.model_dump(mode="json")
-            | {"days_left": e.days_left, "problems": [case.id for case in e.cases]}
-            for e in history.expiring
-        ],
-        "services": [
-            {
-                "cluster": row.cluster,
-                "workload": str(row.workload),
-                "namespace": row.workload.namespace,
-                "team": row.team,
-                "faults": {cell.fault: _cell(cell) for cell in row.cells},
-            }
-            for row in history.faults.rows
-        ],
-        "notes": [*history.notes, *history.faults.notes, *filter(None, [history.copy_notice])],
+        "time_to_fix": _time_to_fix(history),
+        "expiring_exceptions": [_expiry(expiry) for expiry in history.expiring],
+        "services": [_service(row) for row in history.faults.rows],
+        "notes": notes,
+    }
+
+
+def _open_case(case: Case, history: History) -> dict[str, Any]:
+    return _case(case) | {"accepted_until": history.accepted.get(case)}
+
+
+def _time_to_fix(history: History) -> dict[str, Any]:
+    overall, by_severity, by_team = history.fix_times()
+    data = _times(overall)
+    data["by_severity"] = {times.group: _times(times) for times in by_severity}
+    data["by_team"] = {times.group: _times(times) for times in by_team}
+    return data
+
+
+def _expiry(expiry: Expiry) -> dict[str, Any]:
+    data = expiry.rule.model_dump(mode="json")
+    data["days_left"] = expiry.days_left
+    data["problems"] = [case.id for case in expiry.cases]
+    return data
+
+
+def _service(row: Row) -> dict[str, Any]:
+    return {
+        "cluster": row.cluster,
+        "workload": str(row.workload),
+        "namespace": row.workload.namespace,
+        "team": row.team,
+        "faults": {cell.fault: _cell(cell) for cell in row.cells},
     }
 
 
 def _night(point: Point) -> dict[str, Any]:
     """A night without data has null for each count."""
-    counts = [
-        {"team": team, "severity": severity, "evaluated": evaluated, "problems": count}
-        for (team, severity, evaluated), count in sorted((point.counts or {}).items())
-    ]
-    numbers = {"open": point.total(), "new": point.new, "fixed": point.fixed, "counts": counts}
     night = {
         "name": point.name or None,
         "started": point.time.isoformat(timespec="seconds"),
         "days": point.days,
+        "missing_clusters": point.missing,
     }
+    if point.counts is None:
+        return night | {"open": None, "new": None, "fixed": None, "counts": None}
+
+    counts = [
+        {"team": team, "severity": severity, "evaluated": evaluated, "problems": count}
+        for (team, severity, evaluated), count in sorted(point.counts.items())
+    ]
     return {
         **night,
-        "missing_clusters": point.missing,
-        **(dict.fromkeys(numbers) if point.counts is None else numbers),
+        "open": point.total(),
+        "new": point.new,
+        "fixed": point.fixed,
+        "counts": counts,
     }
 
 
 def _case(case: Case) -> dict[str, Any]:
-    names = (
-        "id",
-        "title",
-        "cluster",
-        "object",
-        "namespace",
-        "team",
-        "severity",
-        "state",
-        "reason",
-        "new",
-    )
-    return {name: getattr(case, name) for name in names} | {
+    return {
+        "id": case.id,
+        "title": case.title,
+        "cluster": case.cluster,
+        "object": case.object,
+        "namespace": case.namespace,
+        "team": case.team,
+        "severity": case.severity,
+        "state": case.state,
+        "reason": case.reason,
+        "new": case.new,
         "since": case.since.isoformat(timespec="seconds"),
         "start_known": case.dated,
         "closed": case.closed and case.closed.isoformat(timespec="seconds"),
