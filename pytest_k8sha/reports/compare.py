@@ -105,10 +105,10 @@ def compare(now: ReportModel, before: ReportModel) -> Comparison:
     comparison = Comparison(earlier, trusted=before.verified and not before.crashed)
     old = by_key(before)
     new = by_key(now)
-    _findings(comparison, now, before)
+    _compare_findings(comparison, now, before)
     changed = {(o.check, o.cluster) for o in (*comparison.findings_new, *comparison.findings_gone)}
     for key in dict.fromkeys([*new, *old]):
-        _verdicts(comparison, old.get(key, []), new.get(key, []), changed=key in changed)
+        _compare_verdicts(comparison, old.get(key, []), new.get(key, []), changed=key in changed)
 
     for group in (
         comparison.worse,
@@ -117,35 +117,27 @@ def compare(now: ReportModel, before: ReportModel) -> Comparison:
         comparison.gone,
         comparison.new,
     ):
-        group.sort(
-            key=lambda change: (-severity_rank(change.severity), change.check, change.cluster)
-        )
+        group.sort(key=_most_severe_first)
 
     earlier_figures = dict(_figures(before))
     today = dict(_figures(now))
     for name, value in today.items():
         if name in earlier_figures:
             comparison.compared += 1
-            _figure(comparison, name, earlier_figures[name], value)
+            _compare_figure(comparison, name, earlier_figures[name], value)
     return comparison
 
 
-def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> None:
-    uids = {cluster.name: cluster.uids for cluster in before.clusters}
+def _compare_findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> None:
+    """Sorts the findings into new, known and gone."""
     foreign = foreign_clusters(now) | foreign_clusters(before)
-    comparison.replaced = [
-        cluster.name
-        for cluster in now.clusters
-        if cluster.name in foreign
-        and (earlier := uids.get(cluster.name))
-        and cluster.uids
-        and not {*earlier} & {*cluster.uids}
-    ]
+    comparison.replaced = _replaced_clusters(now, before, foreign)
     old = index(o for o in offenders(before, foreign) if o.cluster not in comparison.replaced)
     new = index(offenders(now, foreign))
+
     upgraded = {run.tool_version for run in now.runs} != {run.tool_version for run in before.runs}
     since, absent = continued(new, old, upgraded=upgraded)
-    if new.keys() - since.keys():
+    if new.keys() - since.keys():  # one of these may only be a symptom of an earlier finding
         since = symptoms.first_seen(problems(now), old.values()) | since
 
     results = by_key(now)
@@ -161,13 +153,27 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
     coverage = coverage_of(results, absent)
     comparison.findings_gone = [o for o in absent if coverage[o.check, o.cluster].judged(o)]
     for group in (comparison.findings_new, comparison.findings_gone, comparison.findings_known):
-        group.sort(
-            key=lambda offender: (
-                -severity_rank(offender.severity),
-                offender.check,
-                offender.cluster,
-            )
-        )
+        group.sort(key=_most_severe_first)
+
+
+def _replaced_clusters(now: ReportModel, before: ReportModel, foreign: set[str]) -> list[str]:
+    """Returns the names that stood for another cluster before. A cluster that a run creates always has a new UID."""
+    earlier_uids = {cluster.name: set(cluster.uids) for cluster in before.clusters}
+    replaced = []
+    for cluster in now.clusters:
+        earlier = earlier_uids.get(cluster.name)
+        if (
+            cluster.name in foreign
+            and earlier
+            and cluster.uids
+            and earlier.isdisjoint(cluster.uids)
+        ):
+            replaced.append(cluster.name)
+    return replaced
+
+
+def _most_severe_first(item: Change | Offender) -> tuple[int, str, str]:
+    return -severity_rank(item.severity), item.check, item.cluster
 
 
 def continued(
@@ -196,10 +202,12 @@ def continued(
 def reworded(new: dict[str, Offender], old: dict[str, Offender]) -> dict[str, Offender]:
     """Returns the findings without a cause code, keyed by the ids of earlier findings for the same subjects."""
     by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in old.items() if id_ not in new}
-    return {
-        id_ if id_ in old else by_subject.pop((o.check, o.cluster, o.name), id_): o
-        for id_, o in new.items()
-    }
+    rekeyed = {}
+    for id_, offender in new.items():
+        if id_ not in old:
+            id_ = by_subject.pop((offender.check, offender.cluster, offender.name), id_)
+        rekeyed[id_] = offender
+    return rekeyed
 
 
 def _may_hold(earlier: list[Result], results: dict[Key, list[Result]]) -> bool:
@@ -227,7 +235,7 @@ def by_key(model: ReportModel) -> dict[Key, list[Result]]:
     )
 
 
-def _verdicts(
+def _compare_verdicts(
     comparison: Comparison, old: list[Result], new: list[Result], *, changed: bool
 ) -> None:
     sample = (new or old)[0]
@@ -265,7 +273,7 @@ def _figures(model: ReportModel) -> Iterator[tuple[Name, Pair]]:
                 )
 
 
-def _figure(comparison: Comparison, name: Name, before: Pair, now: Pair) -> None:
+def _compare_figure(comparison: Comparison, name: Name, before: Pair, now: Pair) -> None:
     moved = Moved(*name[:4], before, now)
     if _ends(now)[0] > SLACK * _ends(before)[1]:
         comparison.figures_worse.append(moved)

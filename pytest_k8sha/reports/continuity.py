@@ -108,12 +108,12 @@ class Binder:
         unfinished = [entry for entry in self.improvements if not entry.finished]
         if service is None:
             return unfinished
-        return [
-            entry
-            for entry in unfinished
-            if any(proof.concerns(run, entry) for run in service.runs)
-            or any(entry.comes_from(incident.id) for incident in self.incidents(service))
-        ]
+        return [entry for entry in unfinished if self._concerns(entry, service)]
+
+    def _concerns(self, improvement: Improvement, service: readiness.Readiness) -> bool:
+        if any(proof.concerns(run, improvement) for run in service.runs):
+            return True
+        return any(improvement.comes_from(incident.id) for incident in self.incidents(service))
 
     def incidents(self, service: readiness.Readiness | None = None) -> list[Incident]:
         """Returns the incidents, optionally only those of a service, newest first."""
@@ -153,17 +153,23 @@ class Binder:
 
     def _environment(self) -> Environment:
         redactor = Redactor()
+
+        def as_markdown(value: Any) -> str:
+            """Every value that a template prints goes through this."""
+            text = one_line(redactor.text(_text(value)))
+            return _MARKUP.sub(r"\\\g<0>", text)
+
         environment = Environment(  # noqa: S701 - `finalize` escapes for Markdown
             loader=FileSystemLoader(TEMPLATES),
             undefined=StrictUndefined,
             trim_blocks=True,
             lstrip_blocks=True,
-            finalize=lambda value: _MARKUP.sub(r"\\\g<0>", one_line(redactor.text(_text(value)))),
+            finalize=as_markdown,
         )
         environment.filters.update(
             badge=labels.badge,
-            limit=lambda seconds: "not given" if seconds is None else duration_text(seconds),
-            seconds=lambda seconds: "" if seconds is None else labels.seconds(seconds),
+            limit=_limit,
+            seconds=_seconds,
             measured=_measured,
             mean_time=_mean_time,
             outcome=outcome,
@@ -173,17 +179,24 @@ class Binder:
             redacted=lambda data: redactor.redact(plain(data)),
             doubt=lambda improvement: proof.doubt(improvement, self.history),
         )
+
+        occurrences = calendar.occurrences(self.files.drills, self.history.drills, self.today)
+        gaps = [
+            *review.contradictions(self.files, self.today, self.history.drills),
+            *review.unknown_recoveries(self.files),
+        ]
         environment.globals.update(
-            binder=self,
-            today=self.today,
-            spans=SPANS,
-            occurrences=calendar.occurrences(self.files.drills, self.history.drills, self.today),
-            gaps=[
-                *review.contradictions(self.files, self.today, self.history.drills),
-                *review.unknown_recoveries(self.files),
-            ],
+            binder=self, today=self.today, spans=SPANS, occurrences=occurrences, gaps=gaps
         )
         return environment
+
+
+def _limit(seconds: float | None) -> str:
+    return "not given" if seconds is None else duration_text(seconds)
+
+
+def _seconds(seconds: float | None) -> str:
+    return "" if seconds is None else labels.seconds(seconds)
 
 
 def _text(value: Any) -> str:

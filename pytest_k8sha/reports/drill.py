@@ -93,47 +93,52 @@ class DrillReport:
         self.drill = drill
         self.model = merge(drill.records)
         self.timeline = list(enumerate(drill.timeline, start=1))
-        firsts = {event.kind: number for number, event in reversed(self.timeline)}
-        lasts = {event.kind: number for number, event in self.timeline}
         self.fault = next((event for _, event in self.timeline if event.kind == "fault"), None)
-        self.unrecorded = [kind for kind in MILESTONES if kind not in firsts]
+        recorded = {event.kind for _, event in self.timeline}
+        self.unrecorded = [kind for kind in MILESTONES if kind not in recorded]
+
         self.diagnosis = drill.end.diagnosis
         self.causes = self.diagnosis.causes[:CAUSE_ROWS] if self.diagnosis else ()
         rto = drill.objectives.get("rto")
         self.explains_outage = bool(self.diagnosis or (rto and rto.verdict is Verdict.FAILED))
-        self.milestones = _select(
-            self.timeline,
-            ROWS_BESIDE_CAUSES + 1 if self.explains_outage else EVENT_ROWS,
-            lambda row: (row[0] not in firsts.values(), row[0] not in lasts.values()),
-        )
-        self.objectives = _select(
-            drill.objectives.values(),
-            ROWS_BESIDE_CAUSES if self.explains_outage else OBJECTIVE_ROWS,
-            lambda row: _urgency(row.verdict),
-        )
-        self.steps = _select(
-            (step for step in drill.steps.values() if step.started or step.phase != "rollback"),
-            STEP_ROWS,
-            lambda step: (
-                min(_urgency(step.verdict), 2),
-                not self.late(step),
-                step.phase != "steps",
-            ),
-        )
-        self.findings = sorted(
-            drill.end.findings, key=lambda finding: -severity_rank(finding.severity)
-        )
-        checks = [
-            recorded_result(data, drill.started.isoformat(), drill.id) for data in drill.checks
-        ]
-        self.checks = sorted(checks, key=lambda result: _urgency(result.verdict))
-        self.deviations = [
-            *(f"Not rolled back: {leftover}" for leftover in drill.end.leftovers),
-            *(
-                f"{self.clock(event.time)} · {event.text or event.kind}"
-                for event in drill.deviations
-            ),
-        ]
+
+        self.milestones = self._select_milestones()
+        self.objectives = self._select_objectives()
+        self.steps = self._select_steps()
+        self.findings = sorted(drill.end.findings, key=lambda f: -severity_rank(f.severity))
+
+        started = drill.started.isoformat()
+        self.checks = [recorded_result(data, started, drill.id) for data in drill.checks]
+        self.checks.sort(key=lambda result: _urgency(result.verdict))
+
+        self.deviations = [f"Not rolled back: {leftover}" for leftover in drill.end.leftovers]
+        for event in drill.deviations:
+            self.deviations.append(f"{self.clock(event.time)} · {event.text or event.kind}")
+
+    def _select_milestones(self) -> list[tuple[int, Event]]:
+        """Prefers the first event of each kind, and then the last."""
+        firsts = {event.kind: number for number, event in reversed(self.timeline)}
+        lasts = {event.kind: number for number, event in self.timeline}
+
+        def priority(row: tuple[int, Event]) -> tuple[bool, bool]:
+            number, event = row
+            return number != firsts[event.kind], number != lasts[event.kind]
+
+        limit = ROWS_BESIDE_CAUSES + 1 if self.explains_outage else EVENT_ROWS
+        return _select(self.timeline, limit, priority)
+
+    def _select_objectives(self) -> list[Objective]:
+        limit = ROWS_BESIDE_CAUSES if self.explains_outage else OBJECTIVE_ROWS
+        return _select(self.drill.objectives.values(), limit, lambda row: _urgency(row.verdict))
+
+    def _select_steps(self) -> list[Step]:
+        """Prefers failed and inconclusive steps, then late ones, then those of the main phase."""
+
+        def priority(step: Step) -> tuple[int, bool, bool]:
+            return min(_urgency(step.verdict), 2), not self.late(step), step.phase != "steps"
+
+        steps = [s for s in self.drill.steps.values() if s.started or s.phase != "rollback"]
+        return _select(steps, STEP_ROWS, priority)
 
     @property
     def headline(self) -> str:
@@ -150,26 +155,26 @@ class DrillReport:
 
     @cached_property
     def warnings(self) -> list[str]:
+        """What a reader must know before relying on the result."""
         drill = self.drill
-        sentences = [
-            (
-                not drill.intact,
-                "The record was changed after it was written: do not use this report as evidence.",
-            ),
-            (drill.end.status in _STATUS, _STATUS.get(drill.end.status, "")),
-            (
-                any(map(copies.is_twin, drill.clusters.values())),
-                "The drill ran on a copy, not on the cluster itself.",
-            ),
-            (drill.resumed, "The drill was interrupted and resumed."),
-            (bool(drill.end.leftovers), "Not every change was rolled back."),
-            (drill.plan.type == "tabletop", "This was a tabletop exercise."),
-            (
-                "withheld" in drill.records[-1].lines[-1]["data"],
-                "Names and addresses are withheld in this copy.",
-            ),
-        ]
-        return [sentence for applies, sentence in sentences if applies]
+        warnings = []
+        if not drill.intact:
+            warnings.append(
+                "The record was changed after it was written: do not use this report as evidence."
+            )
+        if drill.end.status in _STATUS:
+            warnings.append(_STATUS[drill.end.status])
+        if any(map(copies.is_twin, drill.clusters.values())):
+            warnings.append("The drill ran on a copy, not on the cluster itself.")
+        if drill.resumed:
+            warnings.append("The drill was interrupted and resumed.")
+        if drill.end.leftovers:
+            warnings.append("Not every change was rolled back.")
+        if drill.plan.type == "tabletop":
+            warnings.append("This was a tabletop exercise.")
+        if "withheld" in drill.records[-1].lines[-1]["data"]:
+            warnings.append("Names and addresses are withheld in this copy.")
+        return warnings
 
     @property
     def clusters(self) -> str:
@@ -177,15 +182,12 @@ class DrillReport:
         descriptions = []
         for name in dict.fromkeys([*self.drill.plan.clusters, *self.drill.clusters]):
             facts = self.drill.clusters.get(name, {})
-            parts = [
-                facts.get("provider"),
-                facts.get("version"),
-                facts.get("made") and "created for testing",
-            ]
-            parts.append(facts.get("provider") == "local" and "simulated nodes")
-            descriptions.append(
-                f"{name} ({', '.join(str(part) for part in parts if part) or 'not described'})"
-            )
+            parts = [str(facts[key]) for key in ("provider", "version") if facts.get(key)]
+            if facts.get("made"):
+                parts.append("created for testing")
+            if facts.get("provider") == "local":
+                parts.append("simulated nodes")
+            descriptions.append(f"{name} ({', '.join(parts) or 'not described'})")
         return "; ".join(descriptions)
 
     @property
@@ -274,31 +276,31 @@ class DrillReport:
     @classmethod
     def prose(cls, value: Any) -> str:
         """Formats the details of a step as text instead of JSON."""
-        # Of an experiment.
-        if isinstance(value, dict) and {"phase", "ended", "ok", "said"} <= value.keys():
-            outcome = "" if value["ok"] else ", failed"
-            return f"{value['phase']} (until {value['ended']} s{outcome}): {value['said']}".removesuffix(
-                ": "
-            )
-
         if isinstance(value, dict):
-            texts = {key: cls.prose(item) for key, item in value.items()}
-            return ", ".join(
-                f"{key} ({text})" if isinstance(value[key], dict | list) else f"{key}: {text}"
-                for key, text in texts.items()
-                if text
-            )
-
+            return cls._mapping_prose(value)
         if isinstance(value, list):
-            return ("\n" if value and isinstance(value[0], dict) else "; ").join(
-                map(cls.prose, value)
-            )
+            separator = "\n" if value and isinstance(value[0], dict) else "; "
+            return separator.join(map(cls.prose, value))
         if isinstance(value, bool):
             return "yes" if value else "no"
-        if value is None:
-            return ""
+        if isinstance(value, float):
+            return str(round(value, 4))
+        return "" if value is None else str(value)
 
-        return str(round(value, 4) if isinstance(value, float) else value)
+    @classmethod
+    def _mapping_prose(cls, mapping: dict[str, Any]) -> str:
+        if {"phase", "ended", "ok", "said"} <= mapping.keys():  # a phase of an experiment
+            outcome = "" if mapping["ok"] else ", failed"
+            text = f"{mapping['phase']} (until {mapping['ended']} s{outcome}): {mapping['said']}"
+            return text.removesuffix(": ")
+
+        parts = []
+        for key, value in mapping.items():
+            text = cls.prose(value)
+            if text:
+                is_nested = isinstance(value, dict | list)
+                parts.append(f"{key} ({text})" if is_nested else f"{key}: {text}")
+        return ", ".join(parts)
 
 
 def _urgency(verdict: Verdict) -> int:

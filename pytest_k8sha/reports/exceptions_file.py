@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from pathlib import Path
+from typing import Any
 
 from pytest_k8sha.core import files, limits, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -13,6 +14,7 @@ from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.reports.exceptions import Rule, read
 
 HEAD = "# Problems and findings that are accepted until a date. `k8sha accept` adds to them.\nexceptions:\n"
+_RENEWED = ("code", "targets", "reason", "owner", "until", "findings")
 
 
 def add(path: Path, rules: Iterable[Rule]) -> None:
@@ -23,34 +25,46 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     existing = read(path) if path.exists() else []
     original = limits.read_bytes(path) if path.exists() else HEAD.encode()
     source = encoding.decoded(original)
-    newline = match[0] if (match := re.search(r"\r\n?|\n", source)) else "\n"
+    line_end = re.search(r"\r\n?|\n", source)
+    newline = line_end[0] if line_end else "\n"
     source = re.sub(r"\r\n?", "\n", source)
-    # empty documents may surround it.
+
+    # Empty documents may surround the one with the exceptions.
     before, text, after = source.partition(documents.parse(path, source)[0].text)
     yaml = yaml_io.round_trip(text)
     document = yaml.load(text)
     if document["exceptions"] is None:
         document["exceptions"] = []
-
-    entries = document["exceptions"]
     for rule in rules:
-        # A copy avoids a YAML alias.
-        data = rule.model_dump(exclude_defaults=True) | {"until": rule.until.replace()}
-        data |= {"cluster": rule.cluster} if rule.check else {}  # required, even if it is empty
-        position = next((n for n, other in enumerate(existing) if rule.same_finding(other)), None)
-        if position is None:
-            entries.append(data)
-            existing.append(rule)
-        else:
-            entries[position].pop("findings", None)
-            renewed = "code", "targets", "reason", "owner", "until", "findings"
-            entries[position].update({name: data[name] for name in renewed if name in data})
+        _add_or_renew(rule, document["exceptions"], existing)
 
     result = (before + yaml_io.dumped(yaml, document) + after).replace("\n", newline)
+    _write(path, encoding.encoded_like(result, original))
+
+
+def _add_or_renew(rule: Rule, entries: list[Any], existing: list[Rule]) -> None:
+    """``entries`` are the YAML nodes of the file, and ``existing`` the same exceptions as they were read."""
+    data = rule.model_dump(exclude_defaults=True)
+    data["until"] = rule.until.replace()  # a copy avoids a YAML alias
+    if rule.check:
+        data["cluster"] = rule.cluster  # required, even if it is empty
+
+    for position, other in enumerate(existing):
+        if rule.same_finding(other):
+            entries[position].pop("findings", None)
+            entries[position].update({name: data[name] for name in _RENEWED if name in data})
+            return
+
+    entries.append(data)
+    existing.append(rule)
+
+
+def _write(path: Path, content: bytes) -> None:
+    """Keeps the mode of the file, and a symbolic link to it."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
-        files.write(path.resolve(), encoding.encoded_like(result, original), mode=mode)
+        files.write(path.resolve(), content, mode=mode)
     except OSError as error:
         raise EnvironmentFailure(
             f"the exceptions cannot be written: {error.strerror}", value=str(path)

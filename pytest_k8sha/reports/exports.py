@@ -43,10 +43,16 @@ def write(
     dot: Path | None = None,
 ) -> None:
     """Writes the files that are named. Raises `EnvironmentFailure`."""
-    contents = {sarif: json.dumps(as_sarif(model, new))} if sarif else {}
-    contents |= {junit: as_junit(model)} if junit else {}
-    contents |= {openreports: json.dumps(of_run(model))} if openreports else {}
-    contents |= {dot: as_dot(model.dependencies)} if dot else {}
+    contents = {}
+    if sarif:
+        contents[sarif] = json.dumps(as_sarif(model, new))
+    if junit:
+        contents[junit] = as_junit(model)
+    if openreports:
+        contents[openreports] = json.dumps(of_run(model))
+    if dot:
+        contents[dot] = as_dot(model.dependencies)
+
     for path, text in contents.items():
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -62,37 +68,25 @@ def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str
     The invocation is unsuccessful only for a lost cluster or a broken run. GitHub then rejects the file, and so does
     not close the alerts that the file lacks.
     """
-    broken = (
-        model.missing
-        or model.crashed
-        or model.interrupted
-        or not (model.verified and model.totals.judged)
-    )
     gaps = [f"{r.name} on {r.cluster}: {r.reason}" for r in model.results if is_open(r)]
     findings = list(offenders(model))
     if len(findings) > _MOST_RESULTS:
         gaps.append(
             f"only the {_MOST_RESULTS} most severe of {len(findings)} findings are in this file"
         )
-        findings.sort(
-            key=lambda finding: (
-                bool(finding.accepted),
-                -severity_rank(finding.severity or "critical"),
-            )
-        )
+        findings.sort(key=lambda f: (bool(f.accepted), -severity_rank(f.severity or "critical")))
 
-    notifications = [
-        sarif_notification(level, text)
-        for level, texts in (
-            ("error", _problems(model)),
-            ("warning", gaps),
-            ("note", filter(None, [model.filter_notice, copies.notice(model)])),
-        )
-        for text in texts
-    ]
-    invocation = {"executionSuccessful": not broken, "toolExecutionNotifications": notifications}
+    notices = [model.filter_notice, copies.notice(model)]
+    notifications = [sarif_notification("error", text) for text in _problems(model)]
+    notifications += [sarif_notification("warning", text) for text in gaps]
+    notifications += [sarif_notification("note", text) for text in notices if text]
+
+    is_incomplete = model.missing or model.crashed or model.interrupted
+    is_successful = not is_incomplete and model.verified and model.totals.judged > 0
+    invocation = {"executionSuccessful": is_successful, "toolExecutionNotifications": notifications}
+    rules = [_rule(group.newest) for group in model.groups]
     results = [_result(offender, new) for offender in findings[:_MOST_RESULTS]]
-    return sarif_log("k8sha", [_rule(group.newest) for group in model.groups], invocation, results)
+    return sarif_log("k8sha", rules, invocation, results)
 
 
 def _problems(model: ReportModel) -> list[str]:
@@ -113,6 +107,7 @@ def _rule(result: Result) -> dict[str, Any]:
 
 
 def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
+    """Returns a finding as a SARIF result."""
     name = f"{offender.cluster or 'fleet'}/{offender.name or offender.check}"
     location = {
         # An object of a cluster has no file, and GitHub rejects a result without one.
@@ -122,34 +117,40 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
         },
         "logicalLocations": [{"fullyQualifiedName": name, "kind": "resource"}],
     }
-    optional = {"team": offender.team, "onCopy": offender.on_copy, **offender.object_fields()}
-    properties = {key: value for key, value in optional.items() if value}
-    return {
+    # In a SARIF message, brackets make links.
+    message = re.sub(r"[\[\]]", r"\\\g<0>", _text(offender) or name)
+    result: dict[str, Any] = {
         "ruleId": offender.check,
         "level": LEVELS[offender.severity],
-        # brackets would make links.
-        "message": {"text": re.sub(r"[\[\]]", r"\\\g<0>", _text(offender) or name)},
+        "message": {"text": message},
         "locations": [location],
-        # For GitHub.
+        # The second one is for GitHub.
         "partialFingerprints": {
             "k8shaFinding/v1": offender.id,
             "primaryLocationLineHash": offender.id,
         },
-        **({"properties": properties} if properties else {}),
-        "suppressions": [{"kind": "external", "justification": offender.accepted}]
-        if offender.accepted
-        else [],
-        **({} if new is None else {"baselineState": "new" if offender.id in new else "unchanged"}),
     }
+
+    optional = {"team": offender.team, "onCopy": offender.on_copy, **offender.object_fields()}
+    properties = {key: value for key, value in optional.items() if value}
+    if properties:
+        result["properties"] = properties
+
+    result["suppressions"] = []
+    if offender.accepted:
+        result["suppressions"].append({"kind": "external", "justification": offender.accepted})
+    if new is not None:
+        result["baselineState"] = "new" if offender.id in new else "unchanged"
+    return result
 
 
 def _text(offender: Offender) -> str:
-    text = ": ".join(filter(None, [offender.subject, offender.seen])) + (
-        " (on a copy)" if offender.on_copy else ""
-    )
-    if not offender.remedy:
-        return text
-    return f"{text}; remedy: {offender.remedy}"
+    text = ": ".join(filter(None, [offender.subject, offender.seen]))
+    if offender.on_copy:
+        text += " (on a copy)"
+    if offender.remedy:
+        text += f"; remedy: {offender.remedy}"
+    return text
 
 
 def as_junit(model: ReportModel) -> str:

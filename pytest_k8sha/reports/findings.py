@@ -135,37 +135,46 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
     if result.verdict is not Verdict.FAILED:
         return
 
-    for finding in result.with_verdict(Verdict.FAILED) or [
-        Finding("", Verdict.FAILED, result.reason)
-    ]:
-        name = stable(finding.name or finding.subject, foreign=foreign)
-        cause = cause_of(
-            _breach(finding.rule, finding.cause or finding.seen, result.title), foreign=foreign
-        )
-        code = stable(finding.code, foreign=foreign)
-        yield Offender(
-            id=identify(result.name, result.cluster, name, code or cause),
-            check=result.name,
-            cluster=result.cluster,
-            severity=result.severity,
-            subject=finding.subject,
-            seen=finding.seen,
-            name=name,
-            cause=cause,
-            since=finding.since or result.started,
-            accepted=finding.accepted,
-            remedy=finding.remedy or result.remedy,
-            code=code,
-            namespace=namespace_of(finding),
-            team=finding.team,
-            fix=finding.fix,
-            on_copy=result.on_copy,
-            targets=tuple(stable(target, foreign=foreign) for target in finding.targets),
-            object=finding.object and _stable_ref(finding.object, foreign=foreign),
-            related=tuple(_stable_ref(ref, foreign=foreign) for ref in finding.related),
-            location=finding.location,
-            symptom_of=finding.symptom_of,
-        )
+    failed = result.with_verdict(Verdict.FAILED)
+    if not failed:
+        failed = [Finding("", Verdict.FAILED, result.reason)]
+    for finding in failed:
+        yield _offender(finding, result, foreign=foreign)
+
+
+def _offender(finding: Finding, result: Result, *, foreign: bool) -> Offender:
+    """Returns a failed finding without the parts that vary between runs, and with its id."""
+    name = stable(finding.name or finding.subject, foreign=foreign)
+    breach = _breach(finding.rule, finding.cause or finding.seen, result.title)
+    cause = cause_of(breach, foreign=foreign)
+    code = stable(finding.code, foreign=foreign)
+    targets = tuple(stable(target, foreign=foreign) for target in finding.targets)
+    ref = finding.object and _stable_ref(finding.object, foreign=foreign)
+    related = tuple(_stable_ref(other, foreign=foreign) for other in finding.related)
+
+    return Offender(
+        id=identify(result.name, result.cluster, name, code or cause),
+        check=result.name,
+        cluster=result.cluster,
+        severity=result.severity,
+        subject=finding.subject,
+        seen=finding.seen,
+        name=name,
+        cause=cause,
+        since=finding.since or result.started,
+        accepted=finding.accepted,
+        remedy=finding.remedy or result.remedy,
+        code=code,
+        namespace=namespace_of(finding),
+        team=finding.team,
+        fix=finding.fix,
+        on_copy=result.on_copy,
+        targets=targets,
+        object=ref,
+        related=related,
+        location=finding.location,
+        symptom_of=finding.symptom_of,
+    )
 
 
 def inconclusive_subjects(result: Result, *, foreign: bool) -> dict[int, Offender]:
@@ -264,43 +273,55 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
     """
     current = list(current)
     by_id = index(earlier)
-    uncoded: dict[tuple[str, str, str], list[Offender]] = {}
-    for old in by_id.values():
-        for name in () if old.code else legacy_findings.names(old.name):
-            uncoded.setdefault((old.check, old.cluster, name), []).append(old)
+    uncoded = _uncoded_by_name(by_id.values())
 
     matches: dict[str, list[Offender]] = {}
-    unmatched: dict[str, list[Offender]] = {}
+    same_object: dict[str, list[Offender]] = {}
     for new in current:
-        if new.id in by_id and not connections.has_opened(
-            new.subject_with_sources, by_id[new.id].targets
-        ):
-            matches[new.id] = [by_id[new.id]]
+        same_id = by_id.get(new.id)
+        if same_id and not connections.has_opened(new.subject_with_sources, same_id.targets):
+            matches[new.id] = [same_id]
         elif new.code:
             names = _names(new)
-            candidates = [
-                old for name in names for old in uncoded.get((new.check, new.cluster, name), ())
-            ]
+            candidates = []
+            for name in names:
+                candidates += uncoded.get((new.check, new.cluster, name), [])
+
             continued = [old for old in candidates if _same_cause(old, new, names)]
             if continued:
                 matches[new.id] = sorted(continued, key=lambda old: old.since)
             else:
-                unmatched[new.id] = candidates
+                same_object[new.id] = candidates
 
-    matches |= _narrowed(
-        [new for new in current if new.code and new.id not in matches], current, by_id.values()
-    )
+    unmatched = [new for new in current if new.code and new.id not in matches]
+    matches |= _narrowed(unmatched, current, by_id.values())
+    _match_unknown_causes(matches, same_object)
+    return matches
+
+
+def _uncoded_by_name(earlier: Iterable[Offender]) -> dict[tuple[str, str, str], list[Offender]]:
+    """Returns the findings without a code by check, cluster and each name that their object may have today."""
+    uncoded: dict[tuple[str, str, str], list[Offender]] = {}
+    for old in earlier:
+        if not old.code:
+            for name in legacy_findings.names(old.name):
+                uncoded.setdefault((old.check, old.cluster, name), []).append(old)
+    return uncoded
+
+
+def _match_unknown_causes(
+    matches: dict[str, list[Offender]], same_object: dict[str, list[Offender]]
+) -> None:
+    """Gives each finding without a match one earlier finding of its object that is unmatched and has no known cause."""
     matched = {old.id for olds in matches.values() for old in olds}
-    for id_, candidates in unmatched.items():
+    for id_, candidates in same_object.items():
+        if id_ in matches:
+            continue
         for old in candidates:
-            if (
-                id_ not in matches
-                and old.id not in matched
-                and not legacy_findings.is_known(old.name, old.cause)
-            ):
+            if old.id not in matched and not legacy_findings.is_known(old.name, old.cause):
                 matches[id_] = [old]
                 matched.add(old.id)
-    return matches
+                break
 
 
 def _narrowed(

@@ -261,32 +261,41 @@ def files(fixes: Plan) -> dict[str, str]:
         folder = _file_name(target.name) or "cluster"
         while folder in folders:
             folder += "_"
-
         folders.add(folder)
+
         steps = [step for step in fixes.steps if step.target == target]
         contents[f"{folder}/{SCRIPT}"] = "\n".join(_script(target, steps)) + "\n"
-        changes = [
-            (step, change) for step in steps for change in step.changes if change.body is not None
-        ]
-        for number, (step, change) in enumerate(changes, 1):
-            name = _file_name("-".join([change.namespace, change.kind, change.name]))
-            ending = (
-                "kustomize.yaml"
-                if change.patch_field
-                else "patch.yaml"
-                if change.action == "patch"
-                else "yaml"
-            )
-            notes = [*_titles(step), f"On {target}: {_description(change)}"]
-            head = [line for note in (*notes, *step.warnings) for line in comment(note)]
-            path = f"{folder}/{number:0{max(2, len(str(len(changes))))}}-{name}.{ending}"
-            contents[path] = "\n".join([*head, _yaml(change)])
+        for name, text in _yaml_files(target, steps):
+            contents[f"{folder}/{name}"] = text
 
     if fixes.decisions:
-        contents["DECISIONS.txt"] = "".join(
-            f"{line[2:]}\n" for line in decision_lines(fixes.decisions)
-        )
+        # The same text as in a script, without the "# " of its comments.
+        lines = [line[2:] for line in decision_lines(fixes.decisions)]
+        contents["DECISIONS.txt"] = "\n".join(lines) + "\n"
     return contents
+
+
+def _yaml_files(target: Target, steps: Iterable[Step]) -> Iterator[tuple[str, str]]:
+    """Yields the name and the content of a file for each change that has a body. The names sort in this order."""
+    changes = []
+    for step in steps:
+        changes += [(step, change) for change in step.changes if change.body is not None]
+
+    digits = max(2, len(str(len(changes))))
+    for number, (step, change) in enumerate(changes, 1):
+        lines: list[str] = []
+        for note in (*_titles(step), f"On {target}: {_description(change)}", *step.warnings):
+            lines += comment(note)
+        lines.append(_yaml(change))
+
+        name = _file_name("-".join([change.namespace, change.kind, change.name]))
+        yield f"{number:0{digits}}-{name}.{_file_ending(change)}", "\n".join(lines)
+
+
+def _file_ending(change: Change) -> str:
+    if change.patch_field:
+        return "kustomize.yaml"
+    return "patch.yaml" if change.action == "patch" else "yaml"
 
 
 def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:

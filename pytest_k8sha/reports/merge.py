@@ -17,6 +17,7 @@ from typing import Annotated, Any
 
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
 from pytest_k8sha.reports import copies, owners
@@ -184,68 +185,69 @@ class _Merger:
             self.facts[name] = (time, data)
 
     def model(self) -> ReportModel:
-        by_identity: dict[tuple[object, ...], list[Entry]] = {}
-        for run, entry in self.results:
-            result = entry[-1]
-            where = [
-                (name, self._uid(name, run))
-                for name in ([result.cluster] if result.cluster else run.clusters)
-            ]
-            result.on_copy |= any((id(run), name) in self.twins for name, _ in where)
-            identity = (
-                result.check,
-                result.cluster,
-                result.nodeid,
-                result.selection,
-                *sorted(where),
-            )
-            by_identity.setdefault(identity, []).append(entry)
-
-        results = [_counting(entries) for entries in by_identity.values()]
-        results.sort(key=lambda result: (result.suite, result.check, result.nodeid, result.cluster))
-        results, absent = self._set_aside(results)
-        of_cluster = owners.by_cluster({name: facts for name, (_, facts) in self.facts.items()})
+        """Returns the model of all records that were added."""
+        results, absent = self._set_aside(self._effective_results())
+        facts = {name: data for name, (_, data) in self.facts.items()}
+        of_cluster = owners.by_cluster(facts)
         for result in results:
             if result.cluster in of_cluster:
                 result.findings = of_cluster[result.cluster].assign(result.findings, result.suite)
 
-        by_cluster: dict[str, list[Result]] = {}
-        for run in self.runs:
-            by_cluster.update((name, []) for name in run.clusters if name not in by_cluster)
-
-        for name in sorted(
-            {*self.facts, *(result.cluster for result in results)} - by_cluster.keys()
-        ):
-            by_cluster[name] = []
-
-        for result in results:
-            by_cluster[result.cluster].append(result)
-
-        if "" in by_cluster:
-            by_cluster[""] = by_cluster.pop("")  # results without a single cluster come last
-
-        clusters = [
-            ClusterView(
-                name, results_of, self.facts.get(name, ("", {}))[1], tuple(self.uids.get(name, ()))
-            )
-            for name, results_of in by_cluster.items()
-        ]
         model = ReportModel(
-            results, clusters, self.runs, self.digests, self.teardowns, self.notes, absent
+            results,
+            self._clusters(results, facts),
+            self.runs,
+            self.digests,
+            self.teardowns,
+            self.notes,
+            absent,
+            failed_drills=self.drills.results(),
+            patches=self.patches,
+            dependencies=self.dependencies,
         )
-        model.failed_drills = self.drills.results()
-        model.patches = self.patches
-        model.dependencies = self.dependencies
+
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
             from pytest_k8sha.reports.teams import narrow
 
+            # A run filters only its results. The facts and notes of its record can still name other teams.
             return narrow(model, selections[0])
 
-        model.notes += [
-            f"Some results are filtered to {selection}." for selection in selections if selection
-        ]
+        for selection in selections:
+            if selection:
+                model.notes.append(f"Some results are filtered to {selection}.")
         return model
+
+    def _effective_results(self) -> list[Result]:
+        """Returns the result that counts for each check, cluster, test and filter."""
+        by_identity: dict[tuple[object, ...], list[Entry]] = {}
+        for run, entry in self.results:
+            result = entry[-1]
+            # A result without a cluster is about all clusters of its run.
+            names = [result.cluster] if result.cluster else run.clusters
+            result.on_copy |= any((id(run), name) in self.twins for name in names)
+            clusters = sorted((name, self._uid(name, run)) for name in names)
+            identity = (result.check, result.cluster, result.nodeid, result.selection, *clusters)
+            by_identity.setdefault(identity, []).append(entry)
+
+        results = [_counting(entries) for entries in by_identity.values()]
+        results.sort(key=lambda result: (result.suite, result.check, result.nodeid, result.cluster))
+        return results
+
+    def _clusters(
+        self, results: list[Result], facts: dict[str, dict[str, Any]]
+    ) -> list[ClusterView]:
+        """Returns the clusters in the order of the runs, then any others by name."""
+        by_cluster = grouped((result.cluster, result) for result in results)
+        declared = [name for run in self.runs for name in run.clusters]
+        names = list(dict.fromkeys([*declared, *sorted({*facts, *by_cluster})]))
+        names.sort(key=lambda name: not name)  # results without a single cluster come last
+
+        views = []
+        for name in names:
+            uids = tuple(self.uids.get(name, ()))
+            views.append(ClusterView(name, by_cluster.get(name, []), facts.get(name, {}), uids))
+        return views
 
     def _set_aside(self, results: list[Result]) -> tuple[list[Result], list[Result]]:
         """Returns the results that reports show, and those of absent systems."""
@@ -253,10 +255,14 @@ class _Merger:
             {"cluster": r.cluster, "verdict": r.verdict, **self.causes.get(id(r), {})}
             for r in results
         ]
-        flagged = list(zip(results, omitted(fields), strict=True))
-        return [result for result, omit in flagged if not omit], [
-            result for result, omit in flagged if omit
-        ]
+        shown = []
+        absent = []
+        for result, is_omitted in zip(results, omitted(fields), strict=True):
+            if is_omitted:
+                absent.append(result)
+            else:
+                shown.append(result)
+        return shown, absent
 
     def _uid(self, name: str, run: RunView) -> str:
         """Returns the UID of a run's cluster. If its record lacks it, uses the UID on which the other records agree."""

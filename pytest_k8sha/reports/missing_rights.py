@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
@@ -41,16 +42,30 @@ def missing_right(result: Result) -> str:
 
 def lines(model: ReportModel) -> list[str]:
     """Returns a line for each permission, starting with the one that blocks the most checks."""
-    checks: dict[str, set[str]] = {}
-    missing = [(right, result.name) for result in model.results if (right := missing_right(result))]
-    matches = filter(None, (_SENSITIVE.search(right) for right, _ in missing))
-    kinds = {"read Secrets" if match[2] else "impersonate users" for match in matches}
-    for right, name in missing:
-        checks.setdefault(_SENSITIVE.sub(" or ".join(sorted(kinds)), right), set()).add(name)
-
-    rights = sorted(checks, key=lambda right: (-len(checks[right]), right))
-    text = [f"  {right}: {plural(len(checks[right]), 'check')}" for right in rights]
-    if not text:
+    missing = []
+    for result in model.results:
+        right = missing_right(result)
+        if right:
+            missing.append((right, result.name))
+    if not missing:
         return []
 
-    return ["missing permissions (`k8sha rbac` prints the role):", *text]
+    # The permissions that are omitted on purpose share one line for each user.
+    sensitive = _describe_sensitive(right for right, _ in missing)
+    checks: dict[str, set[str]] = {}
+    for right, name in missing:
+        checks.setdefault(_SENSITIVE.sub(sensitive, right), set()).add(name)
+
+    text = ["missing permissions (`k8sha rbac` prints the role):"]
+    for right in sorted(checks, key=lambda right: (-len(checks[right]), right)):
+        text.append(f"  {right}: {plural(len(checks[right]), 'check')}")
+    return text
+
+
+def _describe_sensitive(rights: Iterable[str]) -> str:
+    kinds = set()
+    for right in rights:
+        match = _SENSITIVE.search(right)
+        if match:
+            kinds.add("read Secrets" if match[2] else "impersonate users")
+    return " or ".join(sorted(kinds))

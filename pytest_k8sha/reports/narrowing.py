@@ -126,13 +126,20 @@ def _has_values(earlier: str, code: str) -> bool:
     if count_before and count_now:  # more of what there was too little of is an improvement
         return count_before[1] == count_now[1] and int(count_before[2]) <= int(count_now[2])
 
-    def values(text: str) -> list[set[str]]:
-        first, *rest = text.split(",")
-        prefixes = ["", *(first[: colon.end()] for colon in re.finditer(":", first))]
-        return [{first}, *({prefix + other for prefix in prefixes} for other in rest)]
+    earlier_values = set[str]().union(*_readings(earlier))
+    return all(readings & earlier_values for readings in _readings(code))
 
-    earlier_values = set[str]().union(*values(earlier))
-    return all(value & earlier_values for value in values(code))
+
+def _readings(code: str) -> list[set[str]]:
+    """Returns what each comma-separated part of a code can mean. In ``cause:a,b``, ``b`` is ``cause:b`` or a code."""
+    first, *rest = code.split(",")
+    prefixes = [""]
+    prefixes += [first[: colon.end()] for colon in re.finditer(":", first)]
+
+    readings = [{first}]
+    for part in rest:
+        readings.append({prefix + part for prefix in prefixes})
+    return readings
 
 
 @lru_cache(maxsize=8192)
@@ -235,41 +242,61 @@ def _beyond(granted: frozenset[_Permission], covered: frozenset[_Permission]) ->
     }
 
 
+class _PortRange(NamedTuple):
+    workload: str
+    protocol: str
+    first: int
+    last: int
+
+
 def _by_connections(claim: Claim, earlier: Sequence[Claim]) -> list[Claim]:
-    """Compares workload by workload. Findings of earlier releases have no targets, and stand for every workload."""
-
-    def ranges(of: Claim) -> Iterator[tuple[str, str, int, int]]:
-        for entry in of.targets or [f"*: {of.code.partition(':')[2]}"]:
-            target, _, ports = entry.partition(": ")
-            for protocol, numbers in _PORTS.findall(ports.replace("every port", "TCP; UDP; SCTP")):
-                for start, end in re.findall(r"(\d+)(?:-(\d+))?", numbers or "1-65535"):
-                    yield target, protocol, int(start), int(end or start)
-
-    kinds = _INGRESS[: _INGRESS.index(claim.code.partition(":")[0]) + 1]
-    if not any(
-        old.code.startswith(kinds) or (kinds[1:] and ALL_NAMESPACES in old.targets)
-        for old in earlier
-    ):
+    """Returns the earlier claims about the same workloads, if they had every port open that ``claim`` has."""
+    kind = claim.code.partition(":")[0]
+    if not any(_admits_as_much(old, kind) for old in earlier):
         return []
 
-    workloads = {"*", *(target for target, *_ in ranges(claim))}
-    broader = [old for old in earlier if any(target in workloads for target, *_ in ranges(old))]
-    open_before = sorted(
-        (entry for old in broader for entry in ranges(old)), key=lambda entry: entry[2]
-    )
-    for target, protocol, start, end in ranges(claim):
-        first_unknown = start
-        for old_target, old_protocol, low, high in open_before:
-            if (
-                old_target in {"*", target}
-                and old_protocol == protocol
-                and low <= first_unknown <= high
-            ):
-                first_unknown = high + 1
+    open_now = list(_port_ranges(claim))
+    workloads = {"*"} | {ports.workload for ports in open_now}
+    broader = []
+    open_before = []
+    for old in earlier:
+        ranges = list(_port_ranges(old))
+        if any(ports.workload in workloads for ports in ranges):
+            broader.append(old)
+            open_before += ranges
 
-        if first_unknown <= end:
-            return []
-    return broader
+    open_before.sort(key=lambda ports: ports.first)
+    if all(_is_within(ports, open_before) for ports in open_now):
+        return broader
+    return []
+
+
+def _admits_as_much(old: Claim, kind: str) -> bool:
+    """Whether an earlier claim has this kind of code, or one that includes it."""
+    position = _INGRESS.index(kind)
+    if old.code.startswith(_INGRESS[: position + 1]):
+        return True
+    return position > 0 and ALL_NAMESPACES in old.targets
+
+
+def _port_ranges(claim: Claim) -> Iterator[_PortRange]:
+    """Reads targets such as ``shop/db: TCP 80, 8000-8080``. Findings of earlier releases have none, and their code
+    stands for every workload."""
+    for target in claim.targets or [f"*: {claim.code.partition(':')[2]}"]:
+        workload, _, ports = target.partition(": ")
+        for protocol, numbers in _PORTS.findall(ports.replace("every port", "TCP; UDP; SCTP")):
+            for first, last in re.findall(r"(\d+)(?:-(\d+))?", numbers or "1-65535"):
+                yield _PortRange(workload, protocol, int(first), int(last or first))
+
+
+def _is_within(ports: _PortRange, ranges: Sequence[_PortRange]) -> bool:
+    """Whether ranges, which are sorted by their first port, together have each of the ports."""
+    next_port = ports.first
+    for other in ranges:
+        applies = other.workload in {"*", ports.workload} and other.protocol == ports.protocol
+        if applies and other.first <= next_port <= other.last:
+            next_port = other.last + 1
+    return next_port > ports.last
 
 
 # --- codes of earlier releases, which did not list every permission ---------------------------------------------------
@@ -288,38 +315,51 @@ def _omitted(
     """Returns the permissions that a shortened code stood for: those that the same role has now, provided that they
     agree with what the codes do list."""
     if old.code.startswith("public-binding:") and not _PUBLIC.fullmatch(old.code):
-        first = (
-            _permissions(public[2].partition(";")[0])
-            if (public := _PUBLIC.fullmatch(claim.code))
-            else frozenset()
-        )
-        without_groups = frozenset(permission._replace(group="") for permission in first)
-        is_same = not _beyond(without_groups, _access(old.name, old.code).permissions)
-        if not is_same:
-            return frozenset()
-        return _access(claim.name, claim.code).permissions
-    if not old.code.startswith("access-allowed:") or not legacy_findings.without_count(old.code)[1]:
-        return frozenset()
+        return _omitted_after_first_rule(old, claim)
+    if old.code.startswith("access-allowed:") and legacy_findings.without_count(old.code)[1]:
+        return _omitted_and_counted(old, claim, earlier, current)
+    return frozenset()
 
+
+def _omitted_after_first_rule(old: Claim, claim: Claim) -> frozenset[_Permission]:
+    """The old code has only the first rule of the role, without API groups. That rule must not have grown."""
+    public = _PUBLIC.fullmatch(claim.code)
+    if public:
+        first_rule = _permissions(public[2].partition(";")[0])
+        without_groups = frozenset(permission._replace(group="") for permission in first_rule)
+        if _beyond(without_groups, _access(old.name, old.code).permissions):
+            return frozenset()
+    return _access(claim.name, claim.code).permissions
+
+
+def _omitted_and_counted(
+    old: Claim, claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]
+) -> frozenset[_Permission]:
+    """The old code lists the first resources, and counts the others. Today's further resources must be no more than
+    that count, and come after the listed ones."""
     # Overlapping bindings shared the permissions at random, so only all codes of the user together have them all.
-    listed = frozenset[_Permission]().union(
-        *(_access(other.name, other.code).permissions for other in earlier)
-    )
-    shortened = [
-        parts for other in earlier if (parts := legacy_findings.without_count(other.code))[1]
-    ]
-    last_listed = min(_position(code.rpartition(";")[2].partition(" ")[2]) for code, _ in shortened)
+    listed = frozenset[_Permission]()
+    counted = 0
+    ends = []
+    for other in earlier:
+        listed |= _access(other.name, other.code).permissions
+        code, count = legacy_findings.without_count(other.code)
+        if count:
+            counted += count
+            last_resource = code.rpartition(";")[2].partition(" ")[2]
+            ends.append(_position(last_resource))
+    last_listed = min(ends)
+
     role = legacy_findings.granted_by(old.cause)[1]
     permissions = frozenset[_Permission]()
     for other in current:
-        if other.name == claim.name and role in {"", legacy_findings.granted_by(other.cause)[1]}:
-            rules = other.code.partition(":")[2].split(";")
-            unlisted = [
-                rule.partition(" ")[2] for rule in rules if _beyond(_permissions(rule), listed)
-            ]
-            fits = len(unlisted) <= sum(count for _, count in shortened)
-            if fits and all(_position(resource) > last_listed for resource in unlisted):
-                permissions |= _access(other.name, other.code).permissions
+        if other.name != claim.name or role not in {"", legacy_findings.granted_by(other.cause)[1]}:
+            continue
+
+        rules = other.code.partition(":")[2].split(";")
+        unlisted = [rule.partition(" ")[2] for rule in rules if _beyond(_permissions(rule), listed)]
+        if len(unlisted) <= counted and all(_position(name) > last_listed for name in unlisted):
+            permissions |= _access(other.name, other.code).permissions
     return permissions
 
 

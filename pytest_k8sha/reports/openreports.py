@@ -19,6 +19,7 @@ from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
+    from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result as LintResult
 
 MAX_SIZE = 1_000_000
@@ -33,18 +34,19 @@ Entry = dict[str, Any]
 
 def of_run(model: ReportModel) -> dict[str, Any]:
     """Returns a List with the reports of each cluster. Only a check that passed is a ``pass``."""
+    # What concerns the whole run is repeated in the report of each cluster.
+    about_run = [_entry("run", "error", problem) for problem in unproved(model)]
+    if model.filter_notice:
+        about_run.append(_entry("run", "skip", model.filter_notice))
+
     foreign = foreign_clusters(model)
-    problems = [_entry("run", "error", problem) for problem in unproved(model)]
-    problems += [_entry("run", "skip", model.filter_notice)] if model.filter_notice else []
-    entries = {
-        cluster.name or "fleet": [
-            e for r in cluster.results for e in _of_result(r, foreign=cluster.name in foreign)
-        ]
-        for cluster in model.clusters
-    }
-    return _list(
-        {f"run-{name}": [*problems, *each] for name, each in (entries or {"fleet": []}).items()}
-    )
+    by_report = {}
+    for cluster in model.clusters:
+        entries = list(about_run)
+        for result in cluster.results:
+            entries += _of_result(result, foreign=cluster.name in foreign)
+        by_report[f"run-{cluster.name or 'fleet'}"] = entries
+    return _list(by_report or {"run-fleet": about_run})
 
 
 def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
@@ -90,29 +92,36 @@ def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
 
 def of_lint(result: LintResult) -> dict[str, Any]:
     """Returns a List with the findings of the linter, and with what it did not check."""
-    entries = [
-        _entry(rule, "error", f"{subject}: {reason}") for rule, subject, reason in result.unknown
-    ]
-    entries += [
-        _entry("not-checked", "skip", f"{each.name}: {each.reason}") for each in result.skipped
-    ]
-    allowed = [(finding, "by a comment") for finding in result.allowed]
-    for finding, accepted in [
-        *((f, f.accepted) for f in (*result.findings, *result.accepted)),
-        *allowed,
-    ]:
-        outcome, severity = _LINT[finding.severity]
-        outcome = "skip" if accepted else "error" if finding.is_unchecked else outcome
-        properties = {
-            "file": f"{finding.path}:{finding.line}",
-            "remedy": finding.remedy,
-            "accepted": accepted,
-        }
-        entry = _entry(
-            finding.rule.id, outcome, finding.message, finding.object, finding.code, **properties
-        )
-        entries.append(entry | {"severity": severity})
+    entries = []
+    for rule, subject, reason in result.unknown:
+        entries.append(_entry(rule, "error", f"{subject}: {reason}"))
+    for skipped in result.skipped:
+        entries.append(_entry("not-checked", "skip", f"{skipped.name}: {skipped.reason}"))
+    for finding in (*result.findings, *result.accepted):
+        entries.append(_lint_entry(finding, finding.accepted))
+    for finding in result.allowed:
+        entries.append(_lint_entry(finding, "by a comment"))
     return _list({"lint": entries})
+
+
+def _lint_entry(finding: LintFinding, accepted: str) -> Entry:
+    outcome, severity = _LINT[finding.severity]
+    if accepted:
+        outcome = "skip"
+    elif finding.is_unchecked:
+        outcome = "error"
+
+    entry = _entry(
+        finding.rule.id,
+        outcome,
+        finding.message,
+        finding.object,
+        finding.code,
+        file=f"{finding.path}:{finding.line}",
+        remedy=finding.remedy,
+        accepted=accepted,
+    )
+    return entry | {"severity": severity}
 
 
 def _entry(
@@ -165,29 +174,47 @@ def _list(entries: dict[str, list[Entry]]) -> dict[str, Any]:
 
 
 def _report(name: str, namespace: str, entries: Iterable[Entry]) -> dict[str, Any]:
-    """The summary counts all results, including the least important ones that do not fit."""
-    if not _DNS_LABEL.fullmatch(name):
-        name = f"{re.sub('[^a-z0-9]+', '-', name.lower())[:50]}-{sha256(ascii(name).encode()).hexdigest()[:8]}"
+    """Returns one report. Its summary counts all results, including the least important ones that do not fit."""
+    name = _object_name(name)
+    metadata: dict[str, Any] = {"name": name}
+    if namespace:
+        metadata["namespace"] = namespace
+    metadata["labels"] = {
+        "app.kubernetes.io/managed-by": "k8sha",
+        "app.kubernetes.io/instance": name,
+    }
 
-    results = sorted(
-        entries,
-        key=lambda e: (_OUTCOMES.index(e["result"]), _SEVERITIES.index(e.get("severity", ""))),
-    )
-    # The API server stores each of <, > and & as an escape sequence of six bytes.
-    sizes = (len(text) + 5 * len(re.findall("[<>&]", text)) for text in map(json.dumps, results))
-    kept = sum(total <= MAX_SIZE for total in accumulate(sizes))
-    count = Counter(entry["result"] for entry in results)
-    labels = {"app.kubernetes.io/managed-by": "k8sha", "app.kubernetes.io/instance": name}
-    return {
+    report = {
         "apiVersion": "openreports.io/v1alpha1",
         "kind": "Report" if namespace else "ClusterReport",
-        "metadata": {
-            "name": name,
-            **({"namespace": namespace} if namespace else {}),
-            "labels": labels,
-        },
+        "metadata": metadata,
         "source": "k8sha",
-        **({"configuration": {"limits": {"maxResults": kept}}} if kept < len(results) else {}),
-        "summary": {outcome: count[outcome] for outcome in _OUTCOMES},
-        "results": results[:kept],
     }
+
+    results = sorted(entries, key=_importance)
+    kept = sum(size <= MAX_SIZE for size in accumulate(map(_stored_size, results)))
+    if kept < len(results):
+        report["configuration"] = {"limits": {"maxResults": kept}}
+
+    count = Counter(entry["result"] for entry in results)
+    summary = {outcome: count[outcome] for outcome in _OUTCOMES}
+    return {**report, "summary": summary, "results": results[:kept]}
+
+
+def _object_name(name: str) -> str:
+    """Makes a name a DNS label. A digest keeps different names apart."""
+    if _DNS_LABEL.fullmatch(name):
+        return name
+    readable = re.sub("[^a-z0-9]+", "-", name.lower())[:50]
+    digest = sha256(ascii(name).encode()).hexdigest()[:8]
+    return f"{readable}-{digest}"
+
+
+def _importance(entry: Entry) -> tuple[int, int]:
+    return _OUTCOMES.index(entry["result"]), _SEVERITIES.index(entry.get("severity", ""))
+
+
+def _stored_size(entry: Entry) -> int:
+    """The API server stores each of <, > and & as an escape sequence of six bytes."""
+    text = json.dumps(entry)
+    return len(text) + 5 * len(re.findall("[<>&]", text))

@@ -41,11 +41,11 @@ class Chart:
     @property
     def description(self) -> str:
         """All figures, for a screen reader."""
-        return "; ".join(
-            f"{row.label[:80]}: "
-            + ", ".join(f"{count} {kind.label}" for kind, count in sorted(row.counts.items()))
-            for row in self.rows
-        )
+        sentences = []
+        for row in self.rows:
+            counts = [f"{count} {kind.label}" for kind, count in sorted(row.counts.items())]
+            sentences.append(f"{row.label[:80]}: {', '.join(counts)}")
+        return "; ".join(sentences)
 
     def shade(self, count: int) -> int:
         """Returns 0 for no problem, and 1 to 3 for the thirds up to the largest count."""
@@ -57,25 +57,30 @@ def chart(problems: Sequence[Problem]) -> Chart | None:
     if not problems:
         return None
 
-    varied = (
-        name
-        for name in ("team", "namespace", "cluster")
-        if len({getattr(p, name) for p in problems}) > 1
-    )
-    dimension = next(varied, "team" if problems[0].team else "namespace")
-    counts: dict[str, Counter[Consequence]] = {}
+    dimension = _dimension(problems)
+    rows_by_value: dict[str, ChartRow] = {}
     for problem in problems:
-        counts.setdefault(getattr(problem, dimension), Counter())[problem.consequence] += 1
+        value = getattr(problem, dimension)
+        if value not in rows_by_value:
+            rows_by_value[value] = ChartRow(value or f"no {dimension}", value, Counter())
+        rows_by_value[value].counts[problem.consequence] += 1
 
-    rows = [
-        ChartRow(value or f"no {dimension}", value, by_kind) for value, by_kind in counts.items()
-    ]
-    rows.sort(
-        key=lambda row: ([-row.counts[consequence] for consequence in Consequence], row.label)
-    )
+    rows = sorted(rows_by_value.values(), key=_urgency)
     if len(rows) > ROWS:
         rest = rows[ROWS - 1 :]
-        rows[ROWS - 1 :] = [
-            ChartRow(f"{len(rest):,} others", None, sum((row.counts for row in rest), Counter()))
-        ]
+        counts = sum((row.counts for row in rest), Counter[Consequence]())
+        rows[ROWS - 1 :] = [ChartRow(f"{len(rest):,} others", None, counts)]
     return Chart(dimension, rows)
+
+
+def _dimension(problems: Sequence[Problem]) -> str:
+    """Returns the first attribute in which the problems differ."""
+    for name in ("team", "namespace", "cluster"):
+        values = {getattr(problem, name) for problem in problems}
+        if len(values) > 1:
+            return name
+    return "team" if problems[0].team else "namespace"
+
+
+def _urgency(row: ChartRow) -> tuple[list[int], str]:
+    return [-row.counts[consequence] for consequence in Consequence], row.label

@@ -14,35 +14,37 @@ if TYPE_CHECKING:
 
 def matching(reference: str, problems: Iterable[Problem]) -> list[Problem]:
     """Returns the problems with this id, cause or entry, or with a finding of this id or check. Case is ignored."""
-    return [
-        problem
-        for problem in problems
-        if reference.lower() in {name.lower() for name in _names(problem)}
-    ]
+    wanted = reference.lower()
+    return [problem for problem in problems if wanted in map(str.lower, _names(problem))]
 
 
 def unknown(
     reference: str, problems: Sequence[Problem], *, kind: str, checks: Iterable[str] = ()
 ) -> UsageError:
     """Returns the error for an id that matches nothing. It suggests similar ids, and those of matching objects."""
-    names = {
-        name.lower(): name
-        for name in (*checks, *(name for problem in problems for name in _names(problem)))
-    }
-    text = reference.lower()
-    close = [name for name in sorted(names) if len(text) >= 3 and text in name]
-    close += get_close_matches(text, names, n=3)
-    suggestions = [names[name] for name in close]
-    suggestions += [
-        problem.id for problem in problems if len(text) >= 3 and text in problem.object.lower()
-    ]
-    hint = (
-        f"did you mean {' or '.join(list(dict.fromkeys(suggestions))[:3])}? " if suggestions else ""
-    )
-    listing = "`k8sha findings` lists the problems" + (
-        ", `k8sha catalog` the checks" if checks else ""
-    )
-    return UsageError(kind, value=reference, remedy=hint + listing)
+    remedy = "`k8sha findings` lists the problems"
+    if checks:
+        remedy += ", `k8sha catalog` the checks"
+
+    suggestions = _suggestions(reference.lower(), problems, checks)
+    if suggestions:
+        remedy = f"did you mean {' or '.join(suggestions[:3])}? {remedy}"
+    return UsageError(kind, value=reference, remedy=remedy)
+
+
+def _suggestions(text: str, problems: Sequence[Problem], checks: Iterable[str]) -> list[str]:
+    """Returns the names that contain a text, then similar names, then the problems whose object contains it."""
+    names = {check.lower(): check for check in checks}
+    for problem in problems:
+        names.update((name.lower(), name) for name in _names(problem))
+
+    similar = [names[name] for name in get_close_matches(text, names, n=3)]
+    if len(text) < 3:  # almost every name would contain it
+        return similar
+
+    containing = [names[name] for name in sorted(names) if text in name]
+    by_object = [problem.id for problem in problems if text in problem.object.lower()]
+    return list(dict.fromkeys([*containing, *similar, *by_object]))
 
 
 def _names(problem: Problem) -> set[str]:

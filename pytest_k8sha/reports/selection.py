@@ -26,7 +26,10 @@ class Selection:
         return bool(self.teams or self.namespaces)
 
     def __str__(self) -> str:
-        parts = (("namespace", self.namespaces), ("team", self.teams))
-        return " of ".join(
-            f"{kind}{'s' if names[1:] else ''} {', '.join(names)}" for kind, names in parts if names
-        )
+        """Such as ``namespaces cart, web of team shop``."""
+        parts = []
+        for noun, names in (("namespace", self.namespaces), ("team", self.teams)):
+            if names:
+                label = noun if len(names) == 1 else f"{noun}s"
+                parts.append(f"{label} {', '.join(names)}")
+        return " of ".join(parts)

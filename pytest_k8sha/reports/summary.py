@@ -129,17 +129,17 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
     groups: dict[tuple[bool, str], list[Result]] = {}
     for result in results:
         reason = result.reason.removeprefix(f"cluster {result.cluster}: ")
-        groups.setdefault((reason != result.reason, reason or "no reason was recorded"), []).append(
-            result
-        )
+        names_cluster = reason != result.reason
+        key = names_cluster, reason or "no reason was recorded"
+        groups.setdefault(key, []).append(result)
 
     labelled = []
     for (names_cluster, reason), members in groups.items():
-        names = sorted({result.cluster for result in members})
-        clusters = (
-            f"cluster{'s' if len(names) > 1 else ''} {listed(names)}: " if names_cluster else ""
-        )
-        labelled.append((clusters + reason, members))
+        if names_cluster:
+            names = sorted({result.cluster for result in members})
+            noun = "clusters" if len(names) > 1 else "cluster"
+            reason = f"{noun} {listed(names)}: {reason}"
+        labelled.append((reason, members))
 
     return sorted(labelled, key=lambda item: (-len(item[1]), item[0]))
 

@@ -127,21 +127,15 @@ class _Budget:
 
 
 def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
+    """Returns a truth table with its grid and its mismatches first, and any other table as it is."""
     keys = list(dict.fromkeys(key for row in rows[:ROWS_SHOWN] for key in row))
-    columns = [*filter(keys.__contains__, FIRST), *(key for key in keys if key not in FIRST)][
-        :COLUMNS_SHOWN
-    ]
-    if not set(columns) >= TRUTH:
+    ordered = [key for key in FIRST if key in keys] + [key for key in keys if key not in FIRST]
+    columns = ordered[:COLUMNS_SHOWN]
+    narrowed = len(keys) - len(columns)
+    if not TRUTH.issubset(columns):
         columns = keys[:COLUMNS_SHOWN]
         cells = _take(rows, columns, budget)
-        return Drawn(
-            name,
-            len(rows),
-            columns,
-            cells,
-            len(rows) - len(cells),
-            narrowed=len(keys) - len(columns),
-        )
+        return Drawn(name, len(rows), columns, cells, len(rows) - len(cells), narrowed=narrowed)
 
     different = [row for row in rows if _differs(row)]
     matching = [row for row in rows if not _differs(row)]
@@ -149,15 +143,15 @@ def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
     rest = _take(matching, columns, budget)
     return Drawn(
         name,
-        len(rows),
-        columns,
-        rest,
-        len(matching) - len(rest),
-        _grid(rows, budget),
-        _count(rows),
-        differing,
-        len(different) - len(differing),
-        len(keys) - len(columns),
+        total=len(rows),
+        columns=columns,
+        rows=rest,
+        omitted=len(matching) - len(rest),
+        grid=_grid(rows, budget),
+        count=_count(rows),
+        differing=differing,
+        differing_omitted=len(different) - len(differing),
+        narrowed=narrowed,
     )
 
 
@@ -220,17 +214,18 @@ def _grid(rows: Rows, budget: _Budget) -> Grid | None:
     if budget.cells < 0:
         return None
 
-    groups = [
-        (group, len(list(members)))
-        for group, members in groupby(target.group for target in targets)
-    ]
-    drawn_rows = [
-        (source, [_square(paths.get((source, target), [])) for target in targets])
-        for source in sources
-    ]
+    spans = []
+    for group, members in groupby(target.group for target in targets):
+        spans.append((group, len(list(members))))
+
+    drawn_rows = []
+    for source in sources:
+        squares = [_square(paths.get((source, target), [])) for target in targets]
+        drawn_rows.append((source, squares))
+
     sides = {"sources": hidden_sources, "targets": hidden_targets}
     hidden = [f"{count:,} further {side}" for side, count in sides.items() if count]
-    return Grid(targets, groups, drawn_rows, " and ".join(hidden))
+    return Grid(targets, spans, drawn_rows, " and ".join(hidden))
 
 
 def _chosen(paths: Mapping[tuple[Place, Place], Rows], side: int) -> tuple[list[Place], int]:

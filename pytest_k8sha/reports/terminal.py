@@ -1,4 +1,8 @@
-"""The result of a run on one terminal screen: the outcome, the top problems with their fixes, and what is missing."""
+"""The result of a run on one terminal screen: the outcome, the top problems with their fixes, and what is missing.
+
+`Overview` describes each part of the screen in several lengths, each with a priority. `screen.fit` then gives out the
+rows by priority, so that a small terminal loses the explanations before it loses a problem or a warning.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from pytest_k8sha.reports import copies, fix_text, gaps, missing_rights, summary
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import headline, judged, listed, plural
-from pytest_k8sha.reports.problems import TodoItem, problems, todo_list
+from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.screen import Part, cut, fit, rows, wrap
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.reports.totals import Totals
@@ -60,16 +64,22 @@ def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
         is_only_record = record.is_file() and list(record.parent.glob("record*.jsonl")) == [record]
         paths.append(_short(record.parent if is_only_record else record))
 
-    arguments = [] if paths == [str(DEFAULT_RUN)] else [f"--record={path}" for path in paths]
+    arguments = []
+    if paths != [str(DEFAULT_RUN)]:
+        arguments = [f"--record={path}" for path in paths]
+
     text = commands.join([*arguments, *options])
-    return f" {text if len(text) <= 100 and can_be_printed(text) else '--record=RUN'}".rstrip()
+    if len(text) > 100 or not can_be_printed(text):
+        text = "--record=RUN"
+    return f" {text}".rstrip()
 
 
 def _short(path: Path) -> str:
+    """Returns a path relative to the working directory if it is below it, and otherwise the absolute path."""
     absolute = Path(os.path.abspath(path))  # noqa: PTH100 - symbolic links are not resolved
-    return str(
-        absolute.relative_to(Path.cwd()) if absolute.is_relative_to(Path.cwd()) else absolute
-    )
+    if absolute.is_relative_to(Path.cwd()):
+        return str(absolute.relative_to(Path.cwd()))
+    return str(absolute)
 
 
 def reference(item: TodoItem) -> str:
@@ -124,45 +134,46 @@ class Overview:
 
     def details(self) -> list[str]:
         """Returns the same in full, for ``--details``."""
-        everything = len(self.model.results) + 1_000_000
-        text = [*summary.changes(self.model, self.earlier, everything)] if self.earlier else []
-        text += summary.accepted(self.exceptions, everything) if self.exceptions else []
-        outcome = [f"{headline(self.model).text}."]
-        outcome += [
-            f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in self.model.clusters
-        ]
-        items = todo_list(problems(self.model))
-        parts = [*self._entries(items), *self._footer(items, items)]
-        entries = [line for part in parts for line in part.versions[-1][1]]
-        rest = map(one_line, [*text, *self._leftovers(), *self.closing])
-        outcome += filter(None, [copies.notice(self.model)])
-        answers = [
-            line
-            for part in answer_text.parts(self.model, _ESSENTIAL, self.arguments)
-            for line in part.versions[-1][1]
-        ]
-        return [
-            *map(one_line, outcome),
-            *answers,
-            *entries,
-            "",
-            *outages(self.model),
-            *gaps.details(self.model),
-            *rest,
-        ]
+        model = self.model
+        outcome = [f"{headline(model).text}."]
+        outcome += [f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in model.clusters]
+        notice = copies.notice(model)
+        if notice:
+            outcome.append(notice)
+
+        everything = len(model.results) + 1_000_000
+        last = []
+        if self.earlier:
+            last += summary.changes(model, self.earlier, everything)
+        if self.exceptions:
+            last += summary.accepted(self.exceptions, everything)
+        last += self._leftovers()
+        last += self.closing
+
+        items = todo_list(problems(model))
+        lines = [one_line(line) for line in outcome]
+        lines += _longest(answer_text.parts(model, _ESSENTIAL, self.arguments))
+        lines += _longest([*self._entries(items), *self._footer(items, items)])
+        lines.append("")
+        lines += outages(model)
+        lines += gaps.details(model)
+        lines += map(one_line, last)
+        return lines
 
     def _outages(self) -> Iterator[Part]:
         lines = outages(self.model)
+        if not lines:
+            yield Part([])
+            return
+
+        heading, *entries = lines
         versions = []
         for priority, count in ((_TITLES, 1), (_OTHER_FIXES, OUTAGES)):
-            rest = (
-                [f"  and {len(lines) - count - 1:,} more in the report"]
-                if lines[count + 2 :]
-                else lines[count + 1 :]
-            )
-            versions.append((priority, [*lines[: count + 1], *rest]))
-
-        yield Part(versions if lines else [])
+            rest = entries[count:]
+            if len(rest) > 1:  # a single one takes no more room than the line that counts it
+                rest = [f"  and {len(rest):,} more in the report"]
+            versions.append((priority, [heading, *entries[:count], *rest]))
+        yield Part(versions)
 
     def _answers(self) -> Iterator[Part]:
         yield from answer_text.parts(self.model, _TOP_FIXES, self.arguments)
@@ -171,7 +182,7 @@ class Overview:
             yield Part([(_ESSENTIAL, [f"problems and remedies: k8sha findings{self.arguments}"])])
 
     def _outcome(self, items: Sequence[TodoItem]) -> Iterator[Part]:
-        """With one cluster, the number of problems is the only count."""
+        """Yields the lines above the list. With one cluster, the number of problems is the only count."""
         count = plural(sum(len(item.problems) for item in items), "problem")
         with_name = [cluster for cluster in self.model.clusters if cluster.name]
         if items and len(with_name) == 1:
@@ -179,31 +190,29 @@ class Overview:
             return
 
         yield _status(f"{headline(self.model).text}.")
-        # Checks across clusters get a line only if they need attention.
-        clusters = [
-            c for c in self.model.clusters if c.name or c.totals.failed or c.totals.inconclusive
-        ]
-        if len(clusters) > CLUSTERS:
-            clusters.sort(
-                key=lambda cluster: (-cluster.totals.failed, -cluster.totals.inconclusive)
-            )
-
-        shown = clusters if len(clusters) <= CLUSTERS else clusters[: CLUSTERS - 1]
-        lines = [
-            cut(cluster.label, 1, f": {judged(cluster.totals, cluster.unjudged)}")
-            for cluster in shown
-        ]
-        rest = clusters[len(shown) :]
-        if rest:
-            totals = Totals.of(result for cluster in rest for result in cluster.results)
-            lines.append(
-                f"{len(rest)} other clusters: {judged(totals, sum(cluster.unjudged for cluster in rest))}"
-            )
-
-        yield Part([(_EXPLANATIONS, lines)])
+        yield Part([(_EXPLANATIONS, self._cluster_lines())])
         if items:
             heading = f"{count}, most urgent first:"
             yield Part([(_ESSENTIAL, [heading]), (_EXPLANATIONS, ["", heading])])
+
+    def _cluster_lines(self) -> list[str]:
+        """Returns the totals of each cluster. If there are too many, the best ones share a line."""
+        # Checks across clusters get a line only if they need attention.
+        shown = [
+            c for c in self.model.clusters if c.name or c.totals.failed or c.totals.inconclusive
+        ]
+        rest = []
+        if len(shown) > CLUSTERS:
+            shown.sort(key=lambda cluster: (-cluster.totals.failed, -cluster.totals.inconclusive))
+            rest = shown[CLUSTERS - 1 :]
+            shown = shown[: CLUSTERS - 1]
+
+        lines = [cut(c.label, 1, f": {judged(c.totals, c.unjudged)}") for c in shown]
+        if rest:
+            totals = Totals.of(result for cluster in rest for result in cluster.results)
+            not_run = sum(cluster.unjudged for cluster in rest)
+            lines.append(f"{len(rest)} other clusters: {judged(totals, not_run)}")
+        return lines
 
     def _entries(self, items: Sequence[TodoItem]) -> list[Part]:
         parts: list[Part] = []
@@ -218,120 +227,127 @@ class Overview:
         if not items:
             return
 
-        add_ons = [
-            f"{item.add_on} ({len(item.problems):,})"
-            for item in items
-            if item.add_on and item not in shown
-        ]
+        hidden = [item for item in items if item not in shown]
+        add_ons = [f"{item.add_on} ({len(item.problems):,})" for item in hidden if item.add_on]
         if add_ons:
             text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
             yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
-        if any(problem.dependents for item in shown if not item.minor for problem in item.problems):
+
+        urgent = _problems_of(item for item in shown if not item.minor)
+        if any(problem.dependents for problem in urgent):
             yield Part([(_TITLES, [POSSIBLE])])
 
-        hidden = Counter(
-            problem.minor for item in items if item not in shown for problem in item.problems
-        )
-        counts = [
-            f"{hidden[minor]:,} {kind}"
-            for minor, kind in ((False, "urgent"), (True, "minor"))
-            if hidden[minor]
-        ]
-        label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
+        counts = _count_by_urgency(_problems_of(hidden))
+        label = f"not listed: {counts}; all problems" if counts else "details"
         yield Part([(_ESSENTIAL, [f"{label}: k8sha findings{self.arguments}"])])
-        if any(problem.fix for item in items for problem in item.problems):
+
+        if any(problem.fix for problem in _problems_of(items)):
             yield Part([(_TOP_FIXES, [f"patches{_rehearsals(items)}: k8sha fix{self.arguments}"])])
 
     def _entry(
         self, number: int, item: TodoItem, heading: list[str], previous: Part | None
     ) -> Part:
+        """Returns an entry in its lengths: the title, then also the fix, then also the first finding."""
         title = item.title
-        label = f" [{reference(item)}]"
-        if sum(bool(cluster.name) for cluster in self.model.clusters) > 1:
-            names = list(
-                dict.fromkeys(problem.cluster for problem in item.problems if problem.cluster)
-            )
-            title = f"{listed(names, 2)}: {title}" if names else title
+        clusters = list(dict.fromkeys(p.cluster for p in item.problems if p.cluster))
+        if clusters and _is_fleet(self.model):
+            title = f"{listed(clusters, 2)}: {title}"
 
+        label = f" [{reference(item)}]"
         short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]
         start = [*heading, *wrap(title, f"{number:>2}. ", limit=3, suffix=label)]
         finding = item.problems[0].findings[0]
         observed = ": ".join(filter(None, [finding.subject, finding.seen]))
         evidence = wrap(f"{finding.check}: {observed}", _INDENT, limit=3)
         fix = self._fix(item)
-        titles = _TITLES
-        fixes = _TOP_FIXES if number <= 3 else _OTHER_FIXES
-        if item.minor and number > 3:
-            titles = _OTHER_FIXES
 
+        is_top = number <= 3
+        title_priority = _OTHER_FIXES if item.minor and not is_top else _TITLES
+        fix_priority = _TOP_FIXES if is_top else _OTHER_FIXES
         versions = [(_ESSENTIAL, short)] if number == 1 else []
-        versions += [(titles, start), (fixes, [*start, *fix]), (_EXTRAS, [*start, *evidence, *fix])]
+        versions.append((title_priority, start))
+        versions.append((fix_priority, [*start, *fix]))
+        versions.append((_EXTRAS, [*start, *evidence, *fix]))
         return Part(versions, previous)
 
     def _fix(self, item: TodoItem) -> list[str]:
         """Returns the commands for the first problem of an entry if they are short, and otherwise its remedy."""
         fix_command = commands.command("k8sha fix {}", reference(item)) + self.arguments
+        if _is_rehearsed(item.problems[0]):
+            return _rehearsed_patch(item, fix_command)
+        return self._patch(item, fix_command) or self._remedy(item, fix_command)
+
+    def _patch(self, item: TodoItem, fix_command: str) -> list[str]:
+        """Returns the patch of the first problem. Empty if it has none, or it cannot be shown in a few rows."""
         problem = item.problems[0]
         count = len(item.problems)
-        warnings = fix_text.warnings(problem.fix) if problem.fix else []
-        if problem.fix and problem.rehearsal.verdict is not Verdict.NOT_EVALUATED:
-            patches = sum(
-                p.fix is not None and p.rehearsal.verdict is not Verdict.NOT_EVALUATED
-                for p in item.problems
-            )
-            scope = f" for {patches} of {count}" * (patches < count)
-            is_alike = all(p.rehearsal == problem.rehearsal for p in item.problems if p.fix)
-            result = problem.rehearsal if is_alike else f"the first was {problem.rehearsal}"
-            label = (
-                "partial patch"
-                if fix_text.unresolved(problem)
-                else "patch"
-                if patches == 1
-                else "patches"
-            )
-            return wrap(f"{label}{scope}: `{fix_command}`, {result}", _INDENT, limit=2)
-
-        if problem.fix and not (warnings and count > 1):
-            target = Target.of(self.model, problem.cluster)
-            if warnings:
-                text = f"fix: {problem.fix.summary} {warnings[0]}."
-                return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
-
-            shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
-            scope = (
-                ("partial " if fix_text.unresolved(problem) else "")
-                + "fix"
-                + f" for 1 of {count}" * (count > 1)
-            )
-            text = f"{scope} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
-            description = wrap(text, _INDENT, suffix=f" All: {fix_command}" if count > 1 else "")
-            is_printable = rows(shown_commands) <= COMMAND_ROWS and all(
-                map(can_be_printed, shown_commands)
-            )
-            # The summary states the side effects, so a command is shown only with all of it.
-            if is_printable and len(description) <= 3:
-                return [*description, *shown_commands]
-        if not (item.remedy or problem.remedy):
+        if not problem.fix:
             return []
 
-        text = (
-            f"fix: {item.remedy}" if item.remedy else f"fix for {problem.object}: {problem.remedy}"
-        )
+        warnings = fix_text.warnings(problem.fix)
+        if warnings and count > 1:
+            return []
+        if warnings:
+            text = f"fix: {problem.fix.summary} {warnings[0]}."
+            return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
+
+        target = Target.of(self.model, problem.cluster)
+        shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
+        if rows(shown_commands) > COMMAND_ROWS or not all(map(can_be_printed, shown_commands)):
+            return []
+
+        label = "partial fix" if fix_text.unresolved(problem) else "fix"
+        suffix = ""
+        if count > 1:
+            label += f" for 1 of {count}"
+            suffix = f" All: {fix_command}"
+
+        text = f"{label} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
+        description = wrap(text, _INDENT, suffix=suffix)
+        # The summary states the side effects, so a command is shown only with all of it.
+        if len(description) > 3:
+            return []
+        return [*description, *shown_commands]
+
+    def _remedy(self, item: TodoItem, fix_command: str) -> list[str]:
+        first = item.problems[0]
+        if item.remedy:
+            text = f"fix: {item.remedy}"
+        elif first.remedy:
+            text = f"fix for {first.object}: {first.remedy}"
+        else:
+            return []
+
         if any(problem.fix for problem in item.problems):
             return wrap(text, _INDENT, limit=2, suffix=f" (patch: {fix_command})")
 
-        explain = f" ({commands.command('k8sha explain {}', reference(item))}{self.arguments})"
-        return wrap(text, _INDENT, limit=2, if_cut=explain)
+        explain = commands.command("k8sha explain {}", reference(item)) + self.arguments
+        return wrap(text, _INDENT, limit=2, if_cut=f" ({explain})")
 
     def caveats(self, inconclusive_rows: int = 3) -> Iterator[Part]:
         """Yields what the list of problems cannot show: what was not checked, and what was left behind."""
-        model = self.model
-        if model.filter_notice:
-            yield _status(model.filter_notice)
+        yield from self._limits_of_run()
+        yield from self._inconclusive(inconclusive_rows)
+        yield from self._not_evaluated()
+        yield from self._not_rehearsed()
 
-        notice = copies.notice(model)
-        if notice:
-            yield _status(notice)
+        counts = gaps.counts(self.model)
+        if counts:
+            text = f"{counts}: k8sha findings --not-evaluated{self.arguments}"
+            yield Part([(_ESSENTIAL, [text])])
+
+        leftovers = self._leftovers()
+        if leftovers:
+            further = len(leftovers) - 1
+            rest = f" (and {further} more: see the report, or k8sha recover)" if further else ""
+            yield _status(leftovers[0], 3, suffix=rest)
+
+    def _limits_of_run(self) -> Iterator[Part]:
+        """Yields what applies to all results: a filter, a copy, a damaged record, or a cluster that was not usable."""
+        model = self.model
+        for notice in (model.filter_notice, copies.notice(model)):
+            if notice:
+                yield _status(notice)
 
         incomplete = [f"{name}: {m.gap_text}" for name, m in model.dependencies.items() if m.gaps]
         if incomplete:
@@ -347,60 +363,51 @@ class Overview:
             count = plural(sum(cluster.unjudged for cluster in unusable), "check")
             yield _status(f"could not use {names} ({count} not run): {unusable[0].problem}", 3)
 
-        open_results = [result for result in model.results if is_open(result)]
+    def _inconclusive(self, limit: int) -> Iterator[Part]:
+        """Yields one line for the rehearsals that stopped, one for missing permissions, and one for the rest."""
+        open_results = [result for result in self.model.results if is_open(result)]
         stopped = [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]
         if stopped:
             yield _status(f"losses and drains were not rehearsed: {stopped[0].reason}", 3)
-            open_results = [result for result in open_results if result not in stopped]
 
-        rights = missing_rights.lines(model)[1:]
+        rights = missing_rights.lines(self.model)[1:]
         if rights:
-            rest = f"and {len(rights) - 1} more; " if rights[1:] else ""
-            yield _status(
-                f"missing permission: {rights[0]}", suffix=f" ({rest}`k8sha rbac` prints the role)"
-            )
+            rest = f"and {len(rights) - 1} more; " if len(rights) > 1 else ""
+            suffix = f" ({rest}`k8sha rbac` prints the role)"
+            yield _status(f"missing permission: {rights[0]}", suffix=suffix)
 
-        inconclusive = [
-            result for result in open_results if not missing_rights.missing_right(result)
+        others = [
+            r for r in open_results if r not in stopped and not missing_rights.missing_right(r)
         ]
-        if inconclusive:
-            first, *further = inconclusive
+        if others:
+            first = others[0]
             where = f" on {first.cluster}" if first.cluster else ""
-            subject = f"{first.name}{where}" + (f" (and {len(further):,} more)" if further else "")
-            yield _status(
-                f"inconclusive: {subject}: {missing_rights.open_question(first)}", inconclusive_rows
-            )
+            subject = f"{first.name}{where}{_and_more(len(others) - 1)}"
+            yield _status(f"inconclusive: {subject}: {missing_rights.open_question(first)}", limit)
 
+    def _not_evaluated(self) -> Iterator[Part]:
         for number, (reason, results) in enumerate(summary.by_reason(self._expected())[:5]):
-            names = listed(list(dict.fromkeys(result.name for result in results)), 2)
-            text = f"not evaluated: {names}: {reason}"
-            yield _status(text, 3) if number == 0 else Part([(_EXPLANATIONS, [cut(text, 3)])])
+            names = list(dict.fromkeys(result.name for result in results))
+            text = f"not evaluated: {listed(names, 2)}: {reason}"
+            if number == 0:
+                yield _status(text, 3)
+            else:
+                yield Part([(_EXPLANATIONS, [cut(text, 3)])])
 
-        skipped = (f for r in model.results if r.check.startswith("AVL-WIF-") for f in r.findings)
-        unknown = {
-            f.subject: f
-            for f in skipped
-            if f.verdict is Verdict.NOT_EVALUATED and f.code in _UNREHEARSED
-        }
-        if unknown and not answer.is_whole_run(model):
-            subject, finding = next(iter(unknown.items()))
-            count = f" (and {len(unknown) - 1:,} more)" * (len(unknown) > 1)
-            yield _status(f"not rehearsed: {subject}{count}: {finding.seen}")
+    def _not_rehearsed(self) -> Iterator[Part]:
+        """Yields a line for the pods that a rehearsal skipped although they need attention."""
+        if answer.is_whole_run(self.model):  # its answer lists them
+            return
 
-        counts = gaps.counts(model)
-        if counts:
-            yield Part(
-                [(_ESSENTIAL, [f"{counts}: k8sha findings --not-evaluated{self.arguments}"])]
-            )
+        reasons: dict[str, str] = {}
+        for result in self.model.results:
+            if result.check.startswith("AVL-WIF-"):
+                skipped = result.with_verdict(Verdict.NOT_EVALUATED)
+                reasons.update((f.subject, f.seen) for f in skipped if f.code in _UNREHEARSED)
 
-        leftovers = self._leftovers()
-        if leftovers:
-            rest = (
-                f" (and {len(leftovers) - 1} more: see the report, or k8sha recover)"
-                if leftovers[1:]
-                else ""
-            )
-            yield _status(leftovers[0], 3, suffix=rest)
+        if reasons:
+            subject, reason = next(iter(reasons.items()))
+            yield _status(f"not rehearsed: {subject}{_and_more(len(reasons) - 1)}: {reason}")
 
     def _expected(self) -> list[Result]:
         """Returns the results that were not evaluated although the user expects a verdict: all if nothing was
@@ -409,27 +416,21 @@ class Overview:
         if not self.model.totals.rated:
             return results
 
-        arguments = [
-            argument
-            for run in self.model.runs
-            for argument in run.argv
-            if not argument.startswith("-")
-        ]
-        selected = {_test_name(argument) for argument in arguments}
-        return [
-            result
-            for result in results
-            if not result.check or _test_name(result.nodeid) in selected - {""}
-        ]
+        selected: set[str] = set()
+        for run in self.model.runs:
+            selected.update(_test_name(arg) for arg in run.argv if not arg.startswith("-"))
+        selected.discard("")
+        return [r for r in results if not r.check or _test_name(r.nodeid) in selected]
 
     def _leftovers(self) -> list[str]:
-        return [
-            f"left behind: {item.what}{f' on {item.cluster}' if item.cluster else ''}: {item.problem}; "
-            f"remedy: {item.remedy}"
-            for item in self.model.teardowns
-        ]
+        lines = []
+        for item in self.model.teardowns:
+            where = f" on {item.cluster}" if item.cluster else ""
+            lines.append(f"left behind: {item.what}{where}: {item.problem}; remedy: {item.remedy}")
+        return lines
 
     def _changes(self) -> Iterator[Part]:
+        """Yields the counts of what changed since the earlier run, the doubts about them, and some examples."""
         if self.earlier is None:
             return
 
@@ -437,40 +438,33 @@ class Overview:
 
         comparison = compare(self.model, self.earlier)
         new = comparison.findings_new
-        counts = [
-            f"{plural(len(new), 'finding')} new",
-            f"{len(comparison.findings_gone):,} resolved",
-        ]
-        for count, name in (
-            (len(comparison.worse), "verdict"),
-            (len(comparison.figures_worse), "measurement"),
-        ):
-            counts += [f"{plural(count, name)} worse"] if count else []
+        resolved = comparison.findings_gone
+        counts = [f"{plural(len(new), 'finding')} new", f"{len(resolved):,} resolved"]
+        if comparison.worse:
+            counts.append(f"{plural(len(comparison.worse), 'verdict')} worse")
+        if comparison.figures_worse:
+            counts.append(f"{plural(len(comparison.figures_worse), 'measurement')} worse")
+        suffix = " (the report lists them)" if new or comparison.worse else ""
+        yield _status(f"since the earlier run: {', '.join(counts)}", suffix=suffix)
 
-        text = f"since the earlier run: {', '.join(counts)}"
-        yield _status(text, suffix=" (the report lists them)" if new or comparison.worse else "")
-        doubts = (
-            [f"{listed(comparison.replaced)}: not the same cluster as before"]
-            if comparison.replaced
-            else []
-        )
+        doubts = []
         if not comparison.trusted:
-            doubts.insert(
-                0,
-                "the earlier record was changed or is incomplete, so the comparison is unreliable",
+            doubts.append(
+                "the earlier record was changed or is incomplete, so the comparison is unreliable"
             )
+        if comparison.replaced:
+            doubts.append(f"{listed(comparison.replaced)}: not the same cluster as before")
         if doubts:
             yield _status("; ".join(doubts))
 
-        examples = [
-            f"new: {finding.check}: {finding.subject}: {finding.seen}" for finding in new[:3]
-        ]
-        examples += [
-            f"worse: {m.name} of {m.subject}: {m.was}, now {m.is_now}"
-            for m in comparison.figures_worse[:2]
-        ]
+        examples = [f"new: {f.check}: {f.subject}: {f.seen}" for f in new[:3]]
+        for moved in comparison.figures_worse[:2]:
+            examples.append(
+                f"worse: {moved.name} of {moved.subject}: {moved.was}, now {moved.is_now}"
+            )
         for number, example in enumerate(examples):
-            yield Part([(_EXPLANATIONS if number == 0 else _EXTRAS, [cut(example, 1)])])
+            priority = _EXPLANATIONS if number == 0 else _EXTRAS
+            yield Part([(priority, [cut(example, 1)])])
 
     def _exceptions(self) -> Iterator[Part]:
         if self.exceptions:
@@ -515,17 +509,58 @@ def _is_fleet(model: ReportModel) -> bool:
     return sum(bool(cluster.name) for cluster in model.clusters) > 1
 
 
+def _problems_of(items: Iterable[TodoItem]) -> list[Problem]:
+    return [problem for item in items for problem in item.problems]
+
+
+def _count_by_urgency(selected: Sequence[Problem]) -> str:
+    """Returns a text such as ``2 urgent and 31 minor``."""
+    minor = sum(problem.minor for problem in selected)
+    counts = {"urgent": len(selected) - minor, "minor": minor}
+    return " and ".join(f"{count:,} {kind}" for kind, count in counts.items() if count)
+
+
+def _is_rehearsed(problem: Problem) -> bool:
+    return problem.fix is not None and problem.rehearsal.verdict is not Verdict.NOT_EVALUATED
+
+
+def _rehearsed_patch(item: TodoItem, fix_command: str) -> list[str]:
+    """Returns the command that prints the patches of an entry, and what they did on a copy."""
+    first = item.problems[0]
+    patches = sum(map(_is_rehearsed, item.problems))
+    if fix_text.unresolved(first):
+        label = "partial patch"
+    else:
+        label = "patch" if patches == 1 else "patches"
+    if patches < len(item.problems):
+        label += f" for {patches} of {len(item.problems)}"
+
+    is_alike = all(p.rehearsal == first.rehearsal for p in item.problems if p.fix)
+    result = first.rehearsal if is_alike else f"the first was {first.rehearsal}"
+    return wrap(f"{label}: `{fix_command}`, {result}", _INDENT, limit=2)
+
+
 def _rehearsals(items: Sequence[TodoItem]) -> str:
     """Says how many patches were rehearsed and withheld."""
-    counts = Counter(
-        p.rehearsal.verdict for item in items for p in item.problems if p.fix or p.rehearsal.text
-    )
-    labels = [
-        f"{counts[key]:,} " * (len(counts) > 1) + text
-        for key, text in _PATCHES.items()
-        if counts[key]
-    ]
+    counts = Counter(p.rehearsal.verdict for p in _problems_of(items) if p.fix or p.rehearsal.text)
+    labels = []
+    for verdict, label in _PATCHES.items():
+        if counts[verdict]:
+            labels.append(f"{counts[verdict]:,} {label}" if len(counts) > 1 else label)
     return f" ({', '.join(labels)})"
+
+
+def _longest(parts: Iterable[Part]) -> list[str]:
+    """Returns the lines of the longest version of each part."""
+    lines: list[str] = []
+    for part in parts:
+        _, version = part.versions[-1]
+        lines += version
+    return lines
+
+
+def _and_more(count: int) -> str:
+    return f" (and {count:,} more)" if count else ""
 
 
 def _status(text: str, limit: int = 2, *, suffix: str = "") -> Part:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.reports import fix_text
@@ -18,6 +18,9 @@ from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.problems import Consequence, Problem, TodoItem, problems, todo_list
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.fix import Change
 
 ENTRIES = 60
 """The number of entries that the page lists. The problems of the others share one entry."""
@@ -130,32 +133,35 @@ def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
     """Builds the list. ``anchors`` has the HTML anchor of each check."""
     every = problems(model)
     items = todo_list(every)
-    entries = []
-    for item in items[:ENTRIES]:
-        rows = [
-            Row(p, cut(p.title if item.add_on else p.object or p.title, 200)) for p in item.problems
-        ]
-        entries.append(Entry(f"todo-{item.id}", item.title, rows, item))
+    entries = [_entry(item) for item in items[:ENTRIES]]
 
     further = [problem for item in items[ENTRIES:] for problem in item.problems]
-    for anchor, title, members in (
-        ("further-problems", "Problems with further causes", further),
-        (
-            "accepted-problems",
-            "Accepted problems",
-            [problem for problem in every if problem.accepted],
-        ),
-    ):
-        if members:
-            entries.append(
-                Entry(anchor, title, [Row(problem, cut(problem.title, 300)) for problem in members])
-            )
+    if further:
+        entries.append(_mixed_entry("further-problems", "Problems with further causes", further))
 
-    targets = {name: Target.of(model, name) for name in {problem.cluster for problem in every}}
+    accepted = [problem for problem in every if problem.accepted]
+    if accepted:
+        entries.append(_mixed_entry("accepted-problems", "Accepted problems", accepted))
+
+    clusters = {problem.cluster for problem in every}
+    targets = {name: Target.of(model, name) for name in clusters}
     data, omitted = _fill(entries, anchors, targets)
-    return TodoView(
-        items, [problem for problem in every if not problem.accepted], entries, data, omitted
-    )
+    unaccepted = [problem for problem in every if not problem.accepted]
+    return TodoView(items, unaccepted, entries, data, omitted)
+
+
+def _entry(item: TodoItem) -> Entry:
+    rows = []
+    for problem in item.problems:
+        # The title of an entry states the cause, except that of an add-on, whose problems have different ones.
+        label = problem.object if problem.object and not item.add_on else problem.title
+        rows.append(Row(problem, cut(label, 200)))
+    return Entry(f"todo-{item.id}", item.title, rows, item)
+
+
+def _mixed_entry(anchor: str, title: str, members: list[Problem]) -> Entry:
+    rows = [Row(problem, cut(problem.title, 300)) for problem in members]
+    return Entry(anchor, title, rows)
 
 
 def _fill(
@@ -165,30 +171,27 @@ def _fill(
 
     The first rows of all entries come before the later ones, so that one large entry cannot use up a budget.
     """
-    texts = _Texts()
-    html_size = 0
-    rows = [
-        (position, n, row)
-        for n, entry in enumerate(entries)
-        for position, row in enumerate(entry.rows)
-    ]
+    rows = []
+    for number, entry in enumerate(entries):
+        rows += [(position, number, row) for position, row in enumerate(entry.rows)]
     rows.sort(key=lambda row: row[0] // ROWS)
+
+    # First what the script needs to search and filter, for as many problems as fit.
+    texts = _Texts()
     records: list[list[object]] = []
-    for _, n, row in rows:
+    checks = {}
+    for _, number, row in rows:
         if texts.size > INDEX_BUDGET:
             break
+        records.append(_index_record(number, row, texts))
+        for check in row.problem.checks:
+            checks[check] = anchors[check]
 
-        p = row.problem
-        names = texts.add(
-            p.id, cut(p.title, 300), row.label, p.team, p.namespace, p.cluster, p.cause, *p.checks
-        )
-        records.append(
-            [n, int(p.consequence), severity_rank(p.severity), int(p.fix is not None), names]
-        )
-
+    # Then their details.
+    html_size = 0
     patches: dict[str, str] = {}
-    for (position, n, row), record in zip(rows, records, strict=False):
-        entry = entries[n]
+    for (position, number, row), record in zip(rows, records, strict=False):
+        entry = entries[number]
         if texts.size < DATA_BUDGET:
             row.parts = list(_parts(row, entry, targets[row.problem.cluster], patches))
         record.append([texts.add(*part) for part in row.parts])
@@ -196,9 +199,6 @@ def _fill(
             entry.shown += 1
             html_size += sum(150 + len(part.text) for part in row.parts)
 
-    checks = {
-        check: anchors[check] for _, _, row in rows[: len(records)] for check in row.problem.checks
-    }
     document = {
         "texts": list(texts.positions),
         "problems": records,
@@ -206,9 +206,17 @@ def _fill(
         "consequences": {kind.value: [kind.name.lower(), kind.label] for kind in Consequence},
         "rows": ROWS,
     }
-    return json.dumps(document, separators=(",", ":")).replace("<", "\\u003c"), len(rows) - len(
-        records
-    )
+    data = json.dumps(document, separators=(",", ":")).replace("<", "\\u003c")
+    return data, len(rows) - len(records)
+
+
+def _index_record(entry_number: int, row: Row, texts: _Texts) -> list[object]:
+    """Returns a problem as the list that ``page.js`` reads by position."""
+    p = row.problem
+    title = cut(p.title, 300)
+    names = texts.add(p.id, title, row.label, p.team, p.namespace, p.cluster, p.cause, *p.checks)
+    has_patch = int(p.fix is not None)
+    return [entry_number, int(p.consequence), severity_rank(p.severity), has_patch, names]
 
 
 def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> Iterator[Part]:
@@ -222,47 +230,49 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
     if problem.remedy and not (item and problem.remedy == item.remedy):
         yield Part("text", "Remedy", cut(problem.remedy))
 
-    fix = problem.fix
-    if fix:
-        yield Part(
-            "text", "Partial patch" if fix_text.unresolved(problem) else "Patch", cut(fix.summary)
-        )
-        yield Part("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
-        yield from (Part("warning", "Warning", cut(warning)) for warning in fix_text.warnings(fix))
-        commands = "\n".join(map(target.command, fix.changes))
-        if len(commands) > PATCH_LIMIT:
-            yield Part(
-                "text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it."
-            )
-        else:
-            yield Part(
-                "code",
-                "kubectl",
-                commands,
-                f"for cluster {problem.cluster}" if problem.cluster else "",
-            )
-            for change in fix.changes:
-                if change.body is not None:
-                    key = repr(change if change.patch_field else change.body)
-                    patches[key] = (
-                        patches.get(key)
-                        or fix_text.as_kustomize(change)
-                        or fix_text.as_yaml(change)
-                    )
-                    patch_type = "Kustomize" if change.patch_field else change.patch_type
-                    form = f"{patch_type} patch" if change.action == "patch" else "manifest"
-                    yield Part(
-                        "code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}"
-                    )
+    yield from _patch_parts(problem, target, patches)
+    yield from _finding_parts(problem)
+    yield Part("text", "First seen", cut(problem.since[:10]) or "not recorded")
 
+
+def _patch_parts(problem: Problem, target: Target, patches: dict[str, str]) -> Iterator[Part]:
+    fix = problem.fix
+    if not fix:
+        return
+
+    label = "Partial patch" if fix_text.unresolved(problem) else "Patch"
+    yield Part("text", label, cut(fix.summary))
+    yield Part("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
+    for warning in fix_text.warnings(fix):
+        yield Part("warning", "Warning", cut(warning))
+
+    script = "\n".join(map(target.command, fix.changes))
+    if len(script) > PATCH_LIMIT:
+        yield Part("text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it.")
+        return
+
+    note = f"for cluster {problem.cluster}" if problem.cluster else ""
+    yield Part("code", "kubectl", script, note)
+    for change in fix.changes:
+        if change.body is not None:
+            yield _yaml_part(change, patches)
+
+
+def _yaml_part(change: Change, patches: dict[str, str]) -> Part:
+    key = repr(change if change.patch_field else change.body)
+    if key not in patches:
+        patches[key] = fix_text.as_kustomize(change) or fix_text.as_yaml(change)
+
+    patch_type = "Kustomize" if change.patch_field else change.patch_type
+    form = f"{patch_type} patch" if change.action == "patch" else "manifest"
+    return Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
+
+
+def _finding_parts(problem: Problem) -> Iterator[Part]:
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen
-        yield Part(
-            "finding",
-            finding.check,
-            cut(text),
-            f"Accepted {cut(finding.accepted)}" if finding.accepted else "",
-        )
+        note = f"Accepted {cut(finding.accepted)}" if finding.accepted else ""
+        yield Part("finding", finding.check, cut(text), note)
 
     rest = problem.findings[FINDINGS:]
     if rest:
@@ -270,8 +280,5 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
         yield Part("text", "More", cut(f"{plural(len(rest), 'further finding')} of {checks}"))
 
     if problem.omitted:
-        yield Part(
-            "text", "Not recorded", f"Its checks had {plural(problem.omitted, 'further finding')}."
-        )
-
-    yield Part("text", "First seen", cut(problem.since[:10]) or "not recorded")
+        count = plural(problem.omitted, "further finding")
+        yield Part("text", "Not recorded", f"Its checks had {count}.")

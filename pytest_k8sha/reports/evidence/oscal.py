@@ -23,9 +23,9 @@ from pytest_k8sha.reports import labels
 from pytest_k8sha.reports.drill import DrillReport
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Step
     from pytest_k8sha.reports.controls import ControlMapping
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.model import ReportModel, Result
 
 _UNMAPPED = "k8sha:unmapped"
 _Json = dict[str, Any]
@@ -76,50 +76,62 @@ def control_id(control: str) -> str:
 def _assessed(
     model: ReportModel, drill: DrillResult | None, mapping: ControlMapping
 ) -> Iterator[_Assessed]:
+    """Yields what was assessed: the results of a run, or a drill with its objectives and checks."""
     results = model.results
     if drill:
         report = DrillReport(drill)
         results = report.checks
-        time = (drill.ended or drill.started).isoformat()
-        controls = tuple(control.id for control in mapping.of(drill)) or (_UNMAPPED,)
-        summary = " ".join([f"{report.headline}.", *report.warnings, drill.end.reason])
-        method = "INTERVIEW" if drill.plan.type == "tabletop" else "TEST"
-        facts: dict[str, object] = {
-            "drill": drill.id,
-            "status": drill.end.status,
-            "clusters": report.clusters,
-        }
-        yield _Assessed(
-            f"Drill {drill.plan.name}", summary, drill.verdict, time, controls, facts, method
-        )
-        for objective in drill.objectives.values():
-            title = f"{report.label(objective)} {report.target(objective)}"
-            figures = objective.model_dump(include={"limit", "lo", "hi", "unit"})
-            description = f"{report.measured(objective)}. {objective.method}"
-            yield _Assessed(title, description, objective.verdict, time, controls, figures)
+        yield from _assessed_drill(drill, report, mapping)
+    yield from map(_assessed_result, results)
 
-    for result in results:
-        detail = (
-            ""
-            if result.verdict is Verdict.PASSED
-            else ": ".join(filter(None, labels.first_seen(result)))
-        )
-        cluster = f"a copy of {result.cluster or 'the fleet'}" if result.on_copy else result.cluster
-        description = f"{result.verdict} on {cluster or 'no specific cluster'}. {detail}"
-        title = f"{result.title} (on a copy)" if result.on_copy else result.title
-        facts = {"check": result.name, "cluster": result.cluster, "severity": result.severity}
-        facts["on-copy"] = "true" if result.on_copy else None
-        yield _Assessed(
-            title,
-            description,
-            result.verdict,
-            result.started,
-            result.controls or (_UNMAPPED,),
-            facts,
-        )
+
+def _assessed_drill(
+    drill: DrillResult, report: DrillReport, mapping: ControlMapping
+) -> Iterator[_Assessed]:
+    time = (drill.ended or drill.started).isoformat()
+    controls = tuple(control.id for control in mapping.of(drill)) or (_UNMAPPED,)
+    title = f"Drill {drill.plan.name}"
+    summary = " ".join([f"{report.headline}.", *report.warnings, drill.end.reason])
+    method = "INTERVIEW" if drill.plan.type == "tabletop" else "TEST"
+    facts: dict[str, object] = {
+        "drill": drill.id,
+        "status": drill.end.status,
+        "clusters": report.clusters,
+    }
+    yield _Assessed(title, summary, drill.verdict, time, controls, facts, method)
+
+    for objective in drill.objectives.values():
+        title = f"{report.label(objective)} {report.target(objective)}"
+        figures = objective.model_dump(include={"limit", "lo", "hi", "unit"})
+        description = f"{report.measured(objective)}. {objective.method}"
+        yield _Assessed(title, description, objective.verdict, time, controls, figures)
+
+
+def _assessed_result(result: Result) -> _Assessed:
+    title = result.title
+    cluster = result.cluster or "no specific cluster"
+    facts: dict[str, object] = {
+        "check": result.name,
+        "cluster": result.cluster,
+        "severity": result.severity,
+    }
+    if result.on_copy:
+        title += " (on a copy)"
+        cluster = f"a copy of {result.cluster or 'the fleet'}"
+        facts["on-copy"] = "true"
+
+    detail = ""
+    if result.verdict is not Verdict.PASSED:
+        detail = ": ".join(filter(None, labels.first_seen(result)))
+
+    description = f"{result.verdict} on {cluster}. {detail}"
+    controls = result.controls or (_UNMAPPED,)
+    return _Assessed(title, description, result.verdict, result.started, controls, facts)
 
 
 class _Assessment:
+    """Builds the plan and the results. They refer to each other by the ids of `items` and by derived UUIDs."""
+
     def __init__(
         self,
         model: ReportModel,
@@ -131,18 +143,18 @@ class _Assessment:
         self.drill = drill
         self.mapping = mapping
         self.digests = digests
-        self.items = {
-            f"k8sha-{n}_obj": item
-            for n, item in enumerate(_assessed(model, drill, mapping), start=1)
-        }
-        self.controls = sorted(
-            {control for item in self.items.values() for control in item.controls}
-        ) or [_UNMAPPED]
-        self.title = (
-            f"Drill {drill.plan.name}"
-            if drill
-            else f"Run {labels.listed([run.id for run in model.runs])}"
-        )
+
+        self.items: dict[str, _Assessed] = {}
+        controls: set[str] = set()
+        for number, item in enumerate(_assessed(model, drill, mapping), start=1):
+            self.items[f"k8sha-{number}_obj"] = item
+            controls.update(item.controls)
+        self.controls = sorted(controls) or [_UNMAPPED]
+
+        if drill:
+            self.title = f"Drill {drill.plan.name}"
+        else:
+            self.title = f"Run {labels.listed([run.id for run in model.runs])}"
 
     def _uuid(self, *names: object) -> str:
         """Returns a UUID derived from the record, so that importing two packs of it does not duplicate observations."""
@@ -150,97 +162,99 @@ class _Assessment:
         return str(uuid.uuid5(uuid.NAMESPACE_URL, "/".join([NAMESPACE, *heads, *map(str, names)])))
 
     def _header(self, kind: str) -> _Json:
-        people = (
-            self.drill.plan.people.model_dump(exclude={"participants", "owner"})
-            if self.drill
-            else {}
-        )
-        roles = {role: " ".join(name.split()) for role, name in people.items() if name.strip()}
+        """Returns the UUID and the metadata of a document."""
         metadata = {
             "title": _markup(f"{self.title}: {kind}"),
             "last-modified": clock.wall().isoformat(timespec="seconds"),
             "version": "1",
             "oscal-version": VERSION,
             "props": _props({"generator": f"pytest-k8sha {__version__}"}),
-            "roles": [{"id": role, "title": role.capitalize()} for role in roles],
-            "parties": [
-                {"uuid": self._uuid("party", name), "type": "person", "name": name}
-                for name in dict.fromkeys(roles.values())
-            ],
-            "responsible-parties": [
-                {"role-id": role, "party-uuids": [self._uuid("party", name)]}
-                for role, name in roles.items()
-            ],
+            **self._people(),
         }
         return {"uuid": str(uuid.uuid4()), "metadata": metadata}
 
-    def _reviewed_controls(self) -> _Json:
-        frameworks = grouped(
-            (name.partition(":")[0], {"control-id": control_id(name)}) for name in self.controls
-        )
-        of_checks = "Each check declares its own controls, which a compliance owner has to confirm."
+    def _people(self) -> _Json:
+        """Returns the roles of a drill, the people, and who has which role. One person can have several."""
+        if not self.drill:
+            return {}
+
+        roles = []
+        parties = {}
+        responsible = []
+        people = self.drill.plan.people.model_dump(exclude={"participants", "owner"})
+        for role, text in people.items():
+            name = " ".join(text.split())
+            if name:
+                party = self._uuid("party", name)
+                roles.append({"id": role, "title": role.capitalize()})
+                parties[name] = {"uuid": party, "type": "person", "name": name}
+                responsible.append({"role-id": role, "party-uuids": [party]})
         return {
-            "description": _markup(
-                f"{self.mapping.confirmation if self.drill else ''} {of_checks}"
-            ),
-            "control-selections": [
-                {
-                    "description": _markup(self.mapping.frameworks.get(name, name)),
-                    "include-controls": controls,
-                }
-                for name, controls in frameworks.items()
-            ],
+            "roles": roles,
+            "parties": list(parties.values()),
+            "responsible-parties": responsible,
         }
+
+    def _reviewed_controls(self) -> _Json:
+        """Returns the controls, by framework."""
+        selections = []
+        for framework, names in grouped(
+            (name.partition(":")[0], name) for name in self.controls
+        ).items():
+            description = _markup(self.mapping.frameworks.get(framework, framework))
+            controls = [{"control-id": control_id(name)} for name in names]
+            selections.append({"description": description, "include-controls": controls})
+
+        of_drill = self.mapping.confirmation if self.drill else ""
+        of_checks = "Each check declares its own controls, which a compliance owner has to confirm."
+        return {"description": _markup(f"{of_drill} {of_checks}"), "control-selections": selections}
 
     def plan(self) -> _Json:
-        objectives = [
-            {
-                "control-id": control_id(
-                    min(item.controls, key=lambda name: not name.startswith("NIST-800-53"))
-                ),
-                "props": [
-                    prop for control in item.controls for prop in _props({"control": control})
-                ],
-                "parts": [
-                    {"id": name, "name": "assessment-objective", "prose": _markup(item.title)}
-                ],
-            }
-            for name, item in self.items.items()
-        ]
+        """Returns the assessment plan."""
+        # OSCAL requires a link to a system security plan. Without one, it leads to a resource that says so.
         ssp = self.mapping.system_security_plan
-        placeholder = {
-            "uuid": self._uuid("ssp"),
-            "description": "No system security plan was named.",
-        }
+        resources = []
+        if ssp:
+            href = str(ssp)
+        else:
+            placeholder = self._uuid("ssp")
+            href = f"#{placeholder}"
+            resources.append(
+                {"uuid": placeholder, "description": "No system security plan was named."}
+            )
+
+        objectives = [_objective(name, item) for name, item in self.items.items()]
         plan = {
             **self._header("assessment plan"),
-            "import-ssp": {"href": str(ssp or f"#{placeholder['uuid']}")},
+            "import-ssp": {"href": href},
             "local-definitions": {"objectives-and-methods": objectives},
             "reviewed-controls": self._reviewed_controls(),
-            "back-matter": {"resources": [] if ssp else [placeholder]},
+            "back-matter": {"resources": resources},
         }
         if self.drill:
-            scope = self.drill.plan.scope
-            exclusions = self.drill.plan.exclusions
-            terms = {"assessment-inclusions": scope, "assessment-exclusions": exclusions}
-            parts = [
-                {"name": name, "prose": _markup("; ".join(texts))}
-                for name, texts in terms.items()
-                if texts
-            ]
-            plan["terms-and-conditions"] = {"parts": parts}
-            plan["tasks"] = [
-                {"uuid": self._uuid("task", step.id), "type": "action", "title": _markup(step.name)}
-                | {
-                    "props": _props(
-                        {"kind": step.kind, "phase": step.phase, "target-seconds": step.target}
-                    )
-                }
-                for step in self.drill.steps.values()
-            ]
+            plan["terms-and-conditions"] = _terms(self.drill)
+            plan["tasks"] = [self._task(step) for step in self.drill.steps.values()]
         return {"assessment-plan": plan}
 
+    def _task(self, step: Step) -> _Json:
+        return {
+            "uuid": self._uuid("task", step.id),
+            "type": "action",
+            "title": _markup(step.name),
+            "props": _props(
+                {"kind": step.kind, "phase": step.phase, "target-seconds": step.target}
+            ),
+        }
+
     def results(self) -> _Json:
+        """Returns the assessment results."""
+        observations = []
+        findings = []
+        for name, item in self.items.items():
+            observations.append(self._observation(name, item))
+            if item.verdict in STATES:
+                findings.append(self._finding(name, item))
+
         runs = [run for run in self.model.runs if run.started]
         description = self.drill.plan.scenario if self.drill else labels.headline(self.model).text
         result = {
@@ -251,29 +265,22 @@ class _Assessment:
             "end": max(run.ended for run in runs) or None,
             "reviewed-controls": self._reviewed_controls(),
             "assessment-log": {"entries": list(self._log())},
-            "observations": [self._observation(name, item) for name, item in self.items.items()],
+            "observations": observations,
             "risks": list(self._risks()),
-            "findings": [
-                self._finding(name, item)
-                for name, item in self.items.items()
-                if item.verdict in STATES
-            ],
+            "findings": findings,
         }
-        resources = [
-            {"uuid": self._uuid("file", name), "title": _markup(name)}
-            | {
-                "rlinks": [
-                    {"href": quote(name), "hashes": [{"algorithm": "SHA-256", "value": digest}]}
-                ]
-            }
-            for name, digest in self.digests.items()
-        ]
+
+        resources = [self._file(name, digest) for name, digest in self.digests.items()]
         content = {
             "import-ap": {"href": PLAN},
             "results": [result],
             "back-matter": {"resources": resources},
         }
         return {"assessment-results": self._header("assessment results") | content}
+
+    def _file(self, name: str, digest: str) -> _Json:
+        link = {"href": quote(name), "hashes": _hashes(digest)}
+        return {"uuid": self._uuid("file", name), "title": _markup(name), "rlinks": [link]}
 
     def _observation(self, name: str, item: _Assessed) -> _Json:
         return {
@@ -332,6 +339,34 @@ class _Assessment:
             }
 
 
+def _objective(name: str, item: _Assessed) -> _Json:
+    # An objective has one control, so all of them are also listed as properties.
+    nist = [control for control in item.controls if control.startswith("NIST-800-53")]
+    main_control = nist[0] if nist else item.controls[0]
+    props = []
+    for control in item.controls:
+        props += _props({"control": control})
+
+    part = {"id": name, "name": "assessment-objective", "prose": _markup(item.title)}
+    return {"control-id": control_id(main_control), "props": props, "parts": [part]}
+
+
+def _terms(drill: DrillResult) -> _Json:
+    terms = {
+        "assessment-inclusions": drill.plan.scope,
+        "assessment-exclusions": drill.plan.exclusions,
+    }
+    parts = []
+    for name, texts in terms.items():
+        if texts:
+            parts.append({"name": name, "prose": _markup("; ".join(texts))})
+    return {"parts": parts}
+
+
+def _hashes(digest: str | None) -> list[_Json]:
+    return [{"algorithm": "SHA-256", "value": digest}]
+
+
 def _markup(text: str) -> str:
     """Escapes plain text as one line of Markdown, the format of OSCAL titles and descriptions."""
     return re.sub(r"[\\`*_~^\[\]<>{}&#]", r"\\\g<0>", " ".join(text.split())) or "not stated"
@@ -362,45 +397,47 @@ def problems(
     assessed = _index(results)
     messages = []
     for name, index in ((PLAN, planned), (RESULTS, assessed)):
-        allowed = {
-            "oscal-version": {VERSION},
-            "methods": {"EXAMINE", "INTERVIEW", "TEST", "UNKNOWN"},
-            "role-id": _members(index, "roles", "id"),
-            "party-uuids": _members(index, "parties", "uuid"),
-            "observation-uuid": _members(index, "observations", "uuid"),
-            "task-uuid": _members(planned, "tasks", "uuid"),
-            "target-id": _members(planned, "parts", "id"),
-            "control-id": _members(planned, "include-controls", "control-id"),
-        }
-        mistakes = [
-            f"{key} {v} is unknown"
-            for key in allowed
-            for v in index.get(key, [])
-            if v not in allowed[key]
-        ]
-        mistakes += [
-            f"uuid {value} is used twice"
-            for value, count in Counter(index["uuid"]).items()
-            if count > 1
-        ]
-        resources = {f"#{value}" for value in _members(index, "resources", "uuid")}
-        mistakes += [
-            f"href {href} is unknown"
-            for href in index["href"]
-            if href[0] == "#" and href not in resources
-        ]
-        mistakes += [
-            f"the digest of {link['href']} does not match the file"
-            for link in index.get("rlinks", [])
-            if link["hashes"]
-            != [{"algorithm": "SHA-256", "value": digests.get(unquote(link["href"]))}]
-        ]
+        mistakes = [*_unknown_values(index, planned), *_broken_links(index, digests)]
         messages += [f"{name}: {mistake}" for mistake in mistakes]
 
     if _members(assessed, "import-ap", "href") != {PLAN}:
         messages.append(f"{RESULTS}: import-ap does not name {PLAN}")
 
     return [*messages, *_contradictions(assessed)]
+
+
+def _unknown_values(index: dict[str, list[Any]], planned: dict[str, list[Any]]) -> Iterator[str]:
+    """Yields the values of a document that neither it nor the plan defines."""
+    allowed = {
+        "oscal-version": {VERSION},
+        "methods": {"EXAMINE", "INTERVIEW", "TEST", "UNKNOWN"},
+        "role-id": _members(index, "roles", "id"),
+        "party-uuids": _members(index, "parties", "uuid"),
+        "observation-uuid": _members(index, "observations", "uuid"),
+        "task-uuid": _members(planned, "tasks", "uuid"),
+        "target-id": _members(planned, "parts", "id"),
+        "control-id": _members(planned, "include-controls", "control-id"),
+    }
+    for key, values in allowed.items():
+        for value in index.get(key, []):
+            if value not in values:
+                yield f"{key} {value} is unknown"
+
+
+def _broken_links(index: dict[str, list[Any]], digests: Mapping[str, str]) -> Iterator[str]:
+    """Yields the UUIDs that are ambiguous, the links that lead nowhere, and the files with another digest."""
+    for value, count in Counter(index["uuid"]).items():
+        if count > 1:
+            yield f"uuid {value} is used twice"
+
+    resources = {f"#{value}" for value in _members(index, "resources", "uuid")}
+    for href in index["href"]:
+        if href[0] == "#" and href not in resources:
+            yield f"href {href} is unknown"
+
+    for link in index.get("rlinks", []):
+        if link["hashes"] != _hashes(digests.get(unquote(link["href"]))):
+            yield f"the digest of {link['href']} does not match the file"
 
 
 def _contradictions(index: dict[str, list[Any]]) -> Iterator[str]:

@@ -63,28 +63,18 @@ class Pseudonyms:
     ) -> None:
         self.counts: Counter[str] = Counter()
         self._pseudonyms: dict[str, str] = {}
-        fields = [
-            field
-            for record in records
-            for line in record.lines
-            for field in _fields("", line["data"])
-        ]
-        people = {value for key, value in fields if key in _ROLES}
-        # Ada Okafor <ada@example.com>.
-        people |= {re.split(r"[<(\uff08]", person)[0] for person in people}
-        sources = [*(value for _, value in fields), *attachments]
-        hosts = {host for text in sources for host in re.findall(_URL_HOST, text) if "." in host}
-        hosts |= {
-            text
-            for key, text in fields
-            if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text)
-        }
+
+        fields: list[tuple[str, str]] = []
+        for record in records:
+            for line in record.lines:
+                fields += _fields("", line["data"])
+
         groups = [
             _EMAIL,
             _ADDRESS,
-            _group("host", hosts),
+            _group("host", _hosts(fields, attachments)),
             _group("text", texts),
-            _group("person", people),
+            _group("person", _people(fields)),
             _USER,
         ]
         # A match that begins or ends with a Chinese character needs no boundary there.
@@ -177,18 +167,46 @@ def _fields(key: str, value: Any) -> Iterator[tuple[str, str]]:
             yield from _fields(name, item)
 
 
+def _people(fields: list[tuple[str, str]]) -> set[str]:
+    """Returns the people who have a role. For ``Ada Okafor <ada@example.com>``, also the name alone."""
+    people = {value for key, value in fields if key in _ROLES}
+    names = {re.split(r"[<(\uff08]", person)[0] for person in people}
+    return people | names
+
+
+def _hosts(fields: list[tuple[str, str]], attachments: Iterable[str]) -> set[str]:
+    """Returns the hosts of all URLs, and those of the dependency map."""
+    hosts: set[str] = set()
+    for key, text in fields:
+        hosts |= _url_hosts(text)
+        if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text):
+            hosts.add(text)
+
+    for text in attachments:
+        hosts |= _url_hosts(text)
+    return hosts
+
+
+def _url_hosts(text: str) -> set[str]:
+    return {host for host in re.findall(_URL_HOST, text) if "." in host}
+
+
 def _group(kind: str, texts: Iterable[str]) -> str:
     """Returns a pattern for any of the texts, longest first. It also matches across line breaks and in JSON-escaped
     form."""
     forms = {text.strip() for text in texts} - {""}
-    forms |= {
-        re.sub(r"[^\x00-\x7f]", lambda match: f"\\u{ord(match[0]):04x}", form) for form in forms
-    }
-    patterns = (
-        r"\s+".join(map(re.escape, form.split()))
-        for form in sorted(forms, key=lambda f: (-len(f), f))
-    )
-    return f"(?P<{kind}>{'|'.join(patterns) or '(?!)'})"
+    forms |= {_escape_non_ascii(form) for form in forms}
+
+    patterns = []
+    for form in sorted(forms, key=lambda form: (-len(form), form)):
+        patterns.append(r"\s+".join(map(re.escape, form.split())))
+
+    alternatives = "|".join(patterns) or "(?!)"  # an empty pattern would match everywhere
+    return f"(?P<{kind}>{alternatives})"
+
+
+def _escape_non_ascii(text: str) -> str:
+    return re.sub(r"[^\x00-\x7f]", lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
 def _is_address(text: str) -> bool:

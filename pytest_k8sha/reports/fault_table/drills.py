@@ -33,46 +33,51 @@ def evidence(
     drill: DrillResult, workloads_of: Callable[[Mapping[str, Any]], Collection[Ref]]
 ) -> Iterator[tuple[Mapping[str, Any], Ref, Evidence]]:
     """Yields the cluster's facts, the workload and the outcome for each fault of an intact drill."""
-    passed = (
-        drill.verdict is Verdict.PASSED
-        and drill.end.status == "completed"
-        and bool(drill.objectives)
-    )
+    is_completed = drill.end.status == "completed" and bool(drill.objectives)
+    passed = drill.verdict is Verdict.PASSED and is_completed
     if not drill.intact or not (passed or drill.verdict is Verdict.FAILED):
         return
 
     file = _drill_file(drill)
     declared = {str(step.get("name")): step for step in _steps(file)}
-    backup = next((step.cluster for step in drill.steps.values() if step.kind == "snapshot"), "")
     for step in drill.steps.values():
         if step.phase != "steps" or step.verdict not in {Verdict.PASSED, Verdict.FAILED}:
             continue
 
-        facts = drill.clusters.get(backup if backup and step.kind == "restore" else step.cluster)
-        if (
-            facts is None
-            or (workload := _workload(drill, file, facts, workloads_of(facts))) is None
-        ):
+        facts = drill.clusters.get(_cluster_of(drill, step))
+        if facts is None:
+            continue
+        workload = _workload(drill, file, facts, workloads_of(facts))
+        if workload is None:
             continue
 
-        fault, detail = _fault(step, declared.get(step.name, {}), workload)
-        # A node may have had no pod of the workload. Only the probe shows that its loss affected the service.
-        affected = fault in {"pod", "dependency"} or any(
-            event.kind == "service back" and (fault == "restore" or _cause(event.text) == step.name)
-            for event in drill.events
-        )
-        if fault and (affected or not passed):
-            detail = (
-                ", ".join(filter(None, [detail, *limits(facts)])) if passed else drill.end.reason
-            )
-            sufficient = not (fault == "restore" and workload.kind == "StatefulSet")
-            source = f"drill {drill.plan.name}"
-            time = step.started or drill.started
-            yield (
-                facts,
-                workload,
-                Evidence(fault, passed, time, source, drill.id, detail, sufficient),
-            )
+        fault, limit = _fault(step, declared.get(step.name, {}), workload)
+        if not fault or (passed and not _affected_service(drill, step, fault)):
+            continue
+
+        detail = ", ".join(filter(None, [limit, *limits(facts)])) if passed else drill.end.reason
+        # The step restores no volumes.
+        sufficient = not (fault == "restore" and workload.kind == "StatefulSet")
+        source = f"drill {drill.plan.name}"
+        time = step.started or drill.started
+        yield facts, workload, Evidence(fault, passed, time, source, drill.id, detail, sufficient)
+
+
+def _cluster_of(drill: DrillResult, step: Step) -> str:
+    """Returns the cluster that a step proves something for. For a restore, that is the one that was backed up."""
+    if step.kind != "restore":
+        return step.cluster
+    backed_up = (other.cluster for other in drill.steps.values() if other.kind == "snapshot")
+    return next(backed_up, "") or step.cluster
+
+
+def _affected_service(drill: DrillResult, step: Step, fault: str) -> bool:
+    """A node may have had no pod of the workload. Only the probe shows that its loss affected the service."""
+    if fault in {"pod", "dependency"}:
+        return True
+
+    recoveries = [event for event in drill.events if event.kind == "service back"]
+    return any(fault == "restore" or _cause(event.text) == step.name for event in recoveries)
 
 
 def _cause(recovery: str) -> str:
@@ -83,34 +88,32 @@ def _cause(recovery: str) -> str:
 def _fault(step: Step, declared: Mapping[str, Any], workload: Ref) -> tuple[str, str]:
     """Returns the column of a step, and the limits of its proof. The column is empty if the step has none."""
     if step.kind == "restore":
-        restored = bool(declared) and declared.get("namespace", "") in {"", workload.namespace}
-        return ("restore" if restored else ""), "objects only, no volumes"
+        if declared and declared.get("namespace", "") in {"", workload.namespace}:
+            return "restore", "objects only, no volumes"
+        return "", ""
 
-    phases = [phase for phase in _list(step.details.get("phases")) if isinstance(phase, dict)]
+    phases = map(_mapping, _list(step.details.get("phases")))
     verified = any(phase.get("phase") == "prove" and phase.get("ok") for phase in phases)
     if step.kind != "experiment" or not (verified or step.verdict is Verdict.FAILED):
         return "", ""
 
     title = str(step.details.get("title"))
     if title == "stop node":
-        return (
-            "zone"
-            if _mapping(_mapping(declared.get("experiment")).get("nodes")).get("zone")
-            else "node"
-        ), ""
+        nodes = _mapping(_mapping(declared.get("experiment")).get("nodes"))
+        column = "zone" if nodes.get("zone") else "node"
+        return column, ""
     if title == "drain node":
         return "drain", ""
 
-    targets = [
-        ref for target in _list(step.details.get("targets")) if (ref := Ref.parse(str(target)))
-    ]
-    pods = [target for target in targets if target.kind == "Pod"]
-    if any(workload.owns(pod) for pod in pods):
-        return ("pod" if title.endswith(_POD_LOSSES) else ""), ""
+    targets = [Ref.parse(str(target)) for target in _list(step.details.get("targets"))]
+    pods = [target for target in targets if target and target.kind == "Pod"]
     if not pods:
-        return ("", "")
-
-    return ("dependency", f"{title}: {pods[0].namespace}/{pods[0].name}")
+        return "", ""
+    if not any(workload.owns(pod) for pod in pods):
+        return "dependency", f"{title}: {pods[0].namespace}/{pods[0].name}"
+    if title.endswith(_POD_LOSSES):
+        return "pod", ""
+    return "", ""
 
 
 def _workload(

@@ -76,15 +76,27 @@ class _Cluster:
     """The latest evidence for each workload, by fault and source."""
 
     def add(self, workload: Ref, evidence: Evidence) -> None:
+        """Keeps the evidence if it is the latest of its kind. At the same time, a failure wins."""
         latest = self.evidence.setdefault(workload, {})
-        earlier = latest.get(key := (evidence.fault, evidence.source))
-        if earlier is None or (earlier.time, not earlier.passed) < (
-            evidence.time,
-            not evidence.passed,
-        ):
+        key = evidence.fault, evidence.source
+        old = latest.get(key)
+        if old is None or (old.time, not old.passed) < (evidence.time, not evidence.passed):
             latest[key] = evidence
+
+        # A workload that a later listing lacks has been deleted.
         if self.listed is None or self.listed < evidence.time:
             self.workloads.add(workload)
+
+    def update_workloads(self, workloads: Workloads, *, is_filtered: bool) -> None:
+        """Adds the workloads that a run saw. A complete listing replaces those of its namespaces."""
+        if workloads.complete:
+            self.workloads = {w for w in self.workloads if not workloads.in_scope(w.namespace)}
+            if not workloads.namespaces:
+                self.listed = moment(workloads.started)
+
+        self.workloads.update(filter(None, map(Ref.parse, workloads.running)))
+        if not (workloads.namespaces or is_filtered):
+            self.unnamed = max(0, workloads.count - len(self.workloads))
 
 
 class Collector:
@@ -97,6 +109,7 @@ class Collector:
         self._notes: dict[str, None] = {}
 
     def add_run(self, model: ReportModel) -> None:
+        """Adds the workloads of a run, and what its experiments prove."""
         if not model.verified:
             self._notes["A record is damaged, so it proves nothing."] = None
             return
@@ -106,37 +119,27 @@ class Collector:
             if copies.is_twin(view.facts):
                 self._note_copy(view.name)
                 continue
-            if not identity(view.facts) or (len(view.uids) > 1 and not view.facts.get("made")):
+            is_ambiguous = len(view.uids) > 1 and not view.facts.get("made")
+            if is_ambiguous or not identity(view.facts):
                 continue
 
             argv = next((run.argv for run in reversed(model.runs) if view.name in run.clusters), ())
             cluster = self._cluster(view.facts, argv)
             workloads = Workloads(view.results)
             if workloads.running:
-                cluster.facts, cluster.option = (
-                    view.facts,
-                    commands.cluster_option(view.facts, argv),
-                )
+                cluster.facts = view.facts
+                cluster.option = commands.cluster_option(view.facts, argv)
+                cluster.update_workloads(workloads, is_filtered=bool(model.selection))
                 self._current[view.name] = cluster
-                if workloads.complete:
-                    cluster.workloads = {
-                        w for w in cluster.workloads if not workloads.in_scope(w.namespace)
-                    }
-                    cluster.listed = (
-                        cluster.listed if workloads.namespaces else moment(workloads.started)
-                    )
-
-                cluster.workloads.update(filter(None, map(Ref.parse, workloads.running)))
-                if not (workloads.namespaces or model.selection):
-                    cluster.unnamed = max(0, workloads.count - len(cluster.workloads))
 
             for result in view.results:
                 if result.on_copy:
                     continue
+                is_finished = result.run in finished
                 proofs = trials.evidence(
-                    result, cluster.workloads, view.facts, finished=result.run in finished
+                    result, cluster.workloads, view.facts, finished=is_finished
                 )
-                for workload, evidence in list(proofs):
+                for workload, evidence in list(proofs):  # adding one changes `cluster.workloads`
                     cluster.add(workload, evidence)
 
     def add_drill(self, drill: DrillResult) -> None:
@@ -185,43 +188,42 @@ class Collector:
         team_of: Callable[[str, Ref], str] = lambda *_: "",
         selected: Callable[[str, str], bool] = lambda *_: True,
     ) -> FaultTable:
-        """``team_of`` takes a cluster's name and a workload. ``selected`` takes a team and a namespace."""
-        rows = []
-        notes = list(self._notes)
+        """Returns the table. ``team_of`` takes a cluster's name and a workload, ``selected`` a team and a namespace."""
+        # A cluster can have several names. It is shown under the first.
         current = {
             id(cluster): (name, cluster) for name, cluster in reversed(self._current.items())
         }
+
+        rows = []
+        notes = list(self._notes)
         for name, cluster in current.values():
-            rows += [
-                Row(
-                    name, workload, team, tuple(_cell(cluster, workload, fault) for fault in FAULTS)
-                )
-                for workload in cluster.workloads
-                if selected(team := team_of(name, workload), workload.namespace)
-            ]
+            for workload in cluster.workloads:
+                team = team_of(name, workload)
+                if selected(team, workload.namespace):
+                    cells = tuple(_cell(cluster, workload, fault) for fault in FAULTS)
+                    rows.append(Row(name, workload, team, cells))
+
             if cluster.unnamed:
                 notes.append(
                     f"{plural(cluster.unnamed, 'workload')} of {name} with no finding may be missing: a record names "
                     "only 50 passed subjects for each check. A run with --namespace adds those of a namespace."
                 )
 
-        for cluster in {
-            id(c): c for c in self._clusters.values() if c.evidence and id(c) not in current
-        }.values():
-            name = str(cluster.facts.get("name"))
-            notes.append(
-                f"Trials on another cluster with the name {name} do not count for the current one."
-            )
+        for cluster in self._clusters.values():
+            if cluster.evidence and id(cluster) not in current:
+                name = str(cluster.facts.get("name"))
+                notes.append(
+                    f"Trials on another cluster with the name {name} do not count for the current one."
+                )
 
-        rows.sort(
-            key=lambda r: (
-                all(c.state != "failed" for c in r.cells),
-                r.cluster,
-                r.workload[1:],
-                r.workload,
-            )
-        )
+        rows.sort(key=_row_order)
         return FaultTable(rows, list(dict.fromkeys(notes)))
+
+
+def _row_order(row: Row) -> tuple[bool, str, str, str, str]:
+    has_failure = any(cell.state == "failed" for cell in row.cells)
+    workload = row.workload
+    return not has_failure, row.cluster, workload.namespace, workload.name, workload.kind
 
 
 def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:

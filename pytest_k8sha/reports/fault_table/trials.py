@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -58,91 +58,96 @@ def evidence(
     A failed or inconclusive subject that cannot be attributed to one workload prevents a proof for all workloads of
     its namespace, or of the cluster if it has none.
     """
-    trial = TRIALS.get(result.check)
+    experiment = TRIALS.get(result.check)
     time = moment(result.started)
-    if trial is None or time is None or result.verdict is Verdict.NOT_EVALUATED:
+    if experiment is None or time is None or result.verdict is Verdict.NOT_EVALUATED:
         return
 
     subjects = _Subjects(result, workloads)
-    failed: dict[Ref, Finding] = {}
-    passed: dict[Ref, None] = {}
-    doubted: set[Ref | str] = set()
-    for finding in result.findings:
-        ref = subjects.ref(finding)
-        owners = subjects.owners(ref, certain=finding.verdict is Verdict.PASSED) if ref else []
-        if finding.verdict is Verdict.PASSED:
-            passed.update(dict.fromkeys(owners))
-        elif finding.verdict is Verdict.FAILED and owners:
-            failed.update((owner, finding) for owner in owners if owner not in failed)
-        elif finding.verdict is not Verdict.NOT_EVALUATED:
-            doubted.update(owners or [ref.namespace if ref else ""])
-
-    fault = trial.fault
+    failed, passed, doubted = subjects.by_verdict(result.findings)
+    fault = experiment.fault
     # It stops a node instead if the cluster has no zone that it may stop.
     if result.check == _ZONE_OR_NODE_TRIAL:
         fault = "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
 
     for workload, finding in failed.items():
-        yield (
-            workload,
-            Evidence(
-                fault,
-                False,  # noqa: FBT003
-                time,
-                result.check,
-                result.run,
-                f"{finding.subject}: {finding.seen}",
-            ),
-        )
+        detail = f"{finding.subject}: {finding.seen}"
+        yield workload, Evidence(fault, False, time, result.check, result.run, detail)  # noqa: FBT003
 
-    # The record does not say whether an inconclusive check reached its end.
-    ended = result.verdict is Verdict.PASSED or (
-        result.verdict is Verdict.FAILED and result.unfinished == ""
-    )
-    if not (finished and ended and all_kept(result)) or "" in doubted:
+    if not (finished and _has_ended(result) and all_kept(result)) or "" in doubted:
         return
 
+    measures_requests = fault not in {"restore", "drain"} and result.check != _DATABASE_TRIAL
     for workload in passed:
         if workload in failed or workload in doubted or workload.namespace in doubted:
             continue
 
         notes = limits(facts)
-        if trial.objects_only:
+        if experiment.objects_only:
             notes = ["objects only, no volumes"]
-        elif (
-            fault != "restore" and result.check != _DATABASE_TRIAL and not subjects.probed(workload)
-        ):
-            notes.append("no requests measured" if fault != "drain" else "")
+        elif measures_requests and not subjects.probed(workload):
+            notes.append("no requests measured")
 
-        sufficient = trial.sufficient and not (
-            trial.objects_only and workload.kind == "StatefulSet"
-        )
+        lacks_volumes = experiment.objects_only and workload.kind == "StatefulSet"
+        sufficient = experiment.sufficient and not lacks_volumes
         detail = ", ".join(filter(None, notes))
         yield workload, Evidence(fault, True, time, result.check, result.run, detail, sufficient)  # noqa: FBT003
 
 
+def _has_ended(result: Result) -> bool:
+    """Whether a check reached its end. The record does not say that of an inconclusive one."""
+    if result.verdict is Verdict.FAILED:
+        return result.unfinished == ""
+    return result.verdict is Verdict.PASSED
+
+
 class _Subjects:
+    """Attributes the subjects of a result, such as pods, Services and claims, to workloads."""
+
     def __init__(self, result: Result, workloads: Collection[Ref]) -> None:
         self._check = result.check
-        namespaces = result.tables.get("namespaces", ())
-        self._sources = {
-            str(row.get("restored as")): str(row.get("namespace")) for row in namespaces
-        }
+        self._sources: dict[str, str] = {}
+        """The namespace that each restored namespace came from."""
+        for row in result.tables.get("namespaces", ()):
+            self._sources[str(row.get("restored as"))] = str(row.get("namespace"))
+
+        probed = set()
         self._backends: dict[Ref, list[Ref]] = {}
         for line in result.timelines:
-            service, workload = (
-                Ref.parse(str(line.get(key, ""))) for key in ("subject", "workload")
-            )
+            service = Ref.parse(str(line.get("subject", "")))
+            workload = Ref.parse(str(line.get("workload", "")))
+            probed.add(service)
             if service and workload:
                 self._backends.setdefault(service, []).append(workload)
 
-        refs = [ref for finding in result.findings if (ref := self.ref(finding))]
+        refs = list(filter(None, map(self.ref, result.findings)))
+        self._services = {ref for ref in refs if ref.kind == "Service" and ref in probed}
+
+        named = [ref for ref in refs if ref.kind in WORKLOAD_KINDS]
         self._workloads: dict[str, set[Ref]] = {}
-        for ref in (*workloads, *(ref for ref in refs if ref.kind in WORKLOAD_KINDS)):
+        for ref in (*workloads, *named):
             self._workloads.setdefault(ref.namespace, set()).add(ref)
 
-        measured = {Ref.parse(str(line.get("subject", ""))) for line in result.timelines}
-        self._services = {ref for ref in refs if ref.kind == "Service" and ref in measured}
+    def by_verdict(
+        self, findings: Iterable[Finding]
+    ) -> tuple[dict[Ref, Finding], list[Ref], set[Ref | str]]:
+        """Returns the workloads that failed, each with its first finding; those that passed; and the workloads and
+        namespaces that are in doubt. The empty namespace stands for the whole cluster."""
+        failed: dict[Ref, Finding] = {}
+        passed: list[Ref] = []
+        doubted: set[Ref | str] = set()
+        for finding in findings:
+            ref = self.ref(finding)
+            owners = self.owners(ref, certain=finding.verdict is Verdict.PASSED) if ref else []
+            if finding.verdict is Verdict.PASSED:
+                passed += owners
+            elif finding.verdict is Verdict.FAILED and owners:
+                for owner in owners:
+                    failed.setdefault(owner, finding)
+            elif finding.verdict is not Verdict.NOT_EVALUATED:
+                namespace = ref.namespace if ref else ""
+                doubted.update(owners or [namespace])
+        return failed, list(dict.fromkeys(passed)), doubted
 
     def ref(self, finding: Finding) -> Ref | None:
         """Returns the object of a finding, in the namespace from which it was restored."""

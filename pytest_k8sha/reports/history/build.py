@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -23,9 +23,11 @@ from pytest_k8sha.reports.owners import Owners
 from pytest_k8sha.reports.teams import narrow
 
 if TYPE_CHECKING:
-    from datetime import datetime
+    from datetime import date, datetime
 
     from pytest_k8sha.reports.fault_table.evidence import Ref
+    from pytest_k8sha.reports.fault_table.table import Row
+    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.history.nights import Sources
 
 
@@ -81,42 +83,30 @@ def build(
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
         owners.add(model, tracker)
-
-    # A resumed drill has several.
-    for folder, paths in grouped((path.parent, path) for path in sources.drills).items():
-        try:
-            for drill in drill_record.load(*paths):
-                collector.add_drill(drill)
-        except K8shaError as error:
-            sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
+    _add_drills(collector, sources)
 
     cases = [*tracker.open.values(), *tracker.closed]
     for case in cases:
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
 
     if selection:
-        rows = collector.table(owners.of_workload).rows
-        _require("team", teams, {case.team for case in cases} | {row.team for row in rows})
-        _require(
-            "namespace",
-            namespaces,
-            {case.namespace for case in cases} | {r.workload.namespace for r in rows},
-        )
+        _validate_selection(teams, namespaces, cases, collector.table(owners.of_workload).rows)
 
-    cases = [case for case in cases if selection.includes(case.namespace, case.team)]
+    def is_selected(team: str, namespace: str) -> bool:
+        return selection.includes(namespace, team)
+
+    cases = [case for case in cases if is_selected(case.team, case.namespace)]
     open_cases = [case for case in cases if case.findings]
+    open_cases.sort(key=lambda case: (-severity_rank(case.severity), case.since, case.title))
+    closed_cases = [case for case in cases if case.closed]
+    closed_cases.sort(key=lambda case: case.closed or now, reverse=True)
+
     history = History(
         today=now.date(),
         points=_points(tracker.nights, cases, now),
-        open=sorted(
-            open_cases, key=lambda case: (-severity_rank(case.severity), case.since, case.title)
-        ),
-        closed=sorted(
-            (c for c in cases if c.closed), key=lambda case: case.closed or now, reverse=True
-        ),
-        faults=collector.table(
-            owners.of_workload, lambda team, namespace: selection.includes(namespace, team)
-        ),
+        open=open_cases,
+        closed=closed_cases,
+        faults=collector.table(owners.of_workload, is_selected),
         teams=tuple(teams),
         namespaces=tuple(namespaces),
         hidden=len(tracker.open) - len(open_cases),
@@ -127,6 +117,26 @@ def build(
     if exceptions:
         _apply(history, *exceptions)
     return history
+
+
+def _add_drills(collector: Collector, sources: Sources) -> None:
+    # A resumed drill has several records in its folder.
+    for folder, paths in grouped((path.parent, path) for path in sources.drills).items():
+        try:
+            for drill in drill_record.load(*paths):
+                collector.add_drill(drill)
+        except K8shaError as error:
+            sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
+
+
+def _validate_selection(
+    teams: Sequence[str], namespaces: Sequence[str], cases: list[Case], rows: list[Row]
+) -> None:
+    known_teams = {case.team for case in cases} | {row.team for row in rows}
+    _require("team", teams, known_teams)
+
+    known_namespaces = {case.namespace for case in cases} | {row.workload.namespace for row in rows}
+    _require("namespace", namespaces, known_namespaces)
 
 
 def _add_exposures(model: ReportModel, selection: Selection) -> None:
@@ -186,31 +196,15 @@ def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     by_check = grouped((rule.check, rule) for rule in rules)
     offenders = (finding.offender for case in history.open for finding in case.findings.values())
     peers = grouped(((offender.check, offender.cluster), offender) for offender in offenders)
+
+    # Both are by the `id` of an exception, which is not hashable.
     covered: dict[int, dict[Case, None]] = {}
-    superseded: set[int] = set()
+    matched: set[int] = set()
     for case in history.open:
         ends = []
-        uid = case.uid.removeprefix(COPY_OF)
-        findings = [finding.offender for finding in case.findings.values()]
-        by_finding = {}
-        for finding in findings:
-            candidates = [
-                r
-                for key in (finding.check, "")
-                for r in by_check.get(key, ())
-                if r.uid in {"", uid}
-            ]
-            of_check = peers[finding.check, finding.cluster]
-            by_finding[finding.id] = covering(
-                candidates, finding, case, of_check, history.today, foreign=case.foreign
-            )
-
-        for finding in findings:
-            matches = by_finding[finding.id] or covering_its_cause(
-                finding, case.cause, findings, by_finding
-            )
+        for matches in _exceptions_of(case, by_check, peers, history.today):
             if matches:
-                superseded.update(map(id, matches))
+                matched.update(map(id, matches))
                 covered.setdefault(id(matches[0]), {})[case] = None
                 ends.append(matches[0].until)
 
@@ -220,6 +214,29 @@ def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     filtered = bool(history.teams or history.namespaces)
     for rule in sorted(rules, key=lambda rule: rule.until):
         days_left = (rule.until - history.today).days
-        unused = not filtered and days_left >= 0 and id(rule) not in superseded
+        unused = not filtered and days_left >= 0 and id(rule) not in matched
         if days_left <= history.expiry_days and (id(rule) in covered or unused):
             history.expiring.append(Expiry(rule, days_left, list(covered.get(id(rule), ()))))
+
+
+def _exceptions_of(
+    case: Case,
+    by_check: dict[str, list[Rule]],
+    peers: dict[tuple[str, str], list[Offender]],
+    today: date,
+) -> Iterator[list[Rule]]:
+    """Yields the exceptions that cover each finding of a case."""
+    uid = case.uid.removeprefix(COPY_OF)
+    findings = [finding.offender for finding in case.findings.values()]
+    direct = {}
+    for finding in findings:
+        # An exception for a problem has no check.
+        candidates = [*by_check.get(finding.check, ()), *by_check.get("", ())]
+        candidates = [rule for rule in candidates if rule.uid in {"", uid}]
+        of_check = peers[finding.check, finding.cluster]
+        direct[finding.id] = covering(
+            candidates, finding, case, of_check, today, foreign=case.foreign
+        )
+
+    for finding in findings:
+        yield direct[finding.id] or covering_its_cause(finding, case.cause, findings, direct)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import SEVERITIES, severity_rank
 
@@ -171,16 +172,12 @@ class History:
         return sum(case.state == state for case in self.open)
 
     def fix_times(self) -> tuple[FixTimes, list[FixTimes], list[FixTimes]]:
+        """Returns the times to fix: of all problems, by severity, and by team."""
         cases = [*self.closed, *self.open]
-        severities = sorted({case.severity for case in cases}, key=severity_rank, reverse=True)
-        return (
-            FixTimes.of("", cases),
-            [
-                FixTimes.of(name, (case for case in cases if case.severity == name))
-                for name in severities
-            ],
-            [
-                FixTimes.of(name, (case for case in cases if case.team == name))
-                for name in self.team_names
-            ],
-        )
+        by_severity = grouped((case.severity, case) for case in cases)
+        by_team = grouped((case.team, case) for case in cases)
+
+        worst_first = sorted(by_severity, key=severity_rank, reverse=True)
+        severities = [FixTimes.of(name, by_severity[name]) for name in worst_first]
+        teams = [FixTimes.of(name, by_team.get(name, [])) for name in self.team_names]
+        return FixTimes.of("", cases), severities, teams

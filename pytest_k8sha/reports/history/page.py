@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha import __version__
@@ -46,41 +47,57 @@ class Chart:
 
 def chart(points: list[Point], team: str | None, top: int) -> Chart:
     """Draws the open problems of a team, on a scale from 0 to ``top``."""
-    slot = 100 / max(sum(min(point.days, _GAP_SLOTS) for point in points), 1)
+    slots = [min(point.days, _GAP_SLOTS) for point in points]
+    slot_width = 100 / max(sum(slots), 1)
     columns = []
     x = 0.0
-    for point in points:
-        width = slot * min(point.days, _GAP_SLOTS)
+    for point, count in zip(points, slots, strict=True):
+        width = slot_width * count
         if point.counts is None:
             columns.append((f"{point.label}: no data", [Shape("gap", x, 0, width, 100)]))
         else:
-            heights = dict.fromkeys(
-                ((name, evaluated) for name in SEVERITIES for evaluated in (True, False)), 0
-            )
-            for (owner, severity, evaluated), count in point.counts.items():
-                heights[severity, evaluated] += count if team in {None, owner} else 0
-
-            shapes = []
-            y = 100.0
-            bar = min(width * 0.84, 12)
-            left = x + (width - bar) / 2
-            for (severity, evaluated), count in heights.items():
-                if count:
-                    y -= (height := 100 * count / top)
-                    style = f"sev-{severity or 'none'}{'' if evaluated else ' stale'}"
-                    shapes.append(Shape(style, left, y, bar, height))
-
-            tooltip = f"{point.label}: {sum(heights.values()):,} open"
-            columns.append((tooltip, shapes or [Shape("zero", left, 98, bar, 2)]))
+            tooltip = f"{point.label}: {point.total(team):,} open"
+            columns.append((tooltip, _bar(point, team, top, x, width)))
         x += width
 
-    totals = [(point.label, point.total(team)) for point in points if point.counts is not None]
-    description = ", ".join(
-        f"{count:,} on {label}" for label, count in dict([totals[0], totals[-1]]).items()
-    )
-    return Chart(
-        team, top, columns, f"Open problems: {description}. The tables below have every night."
-    )
+    nights = [point for point in points if point.counts is not None]
+    ends = {night.label: night.total(team) for night in (nights[0], nights[-1])}
+    totals = ", ".join(f"{count:,} on {label}" for label, count in ends.items())
+    return Chart(team, top, columns, f"Open problems: {totals}. The tables below have every night.")
+
+
+def _bar(point: Point, team: str | None, top: int, x: float, width: float) -> list[Shape]:
+    """Returns the stacked bar of a night, in the middle of its column. The most severe problems are at the bottom."""
+    bar_width = min(width * 0.84, 12)
+    left = x + (width - bar_width) / 2
+
+    shapes = []
+    y = 100.0
+    for severity, evaluated in product(SEVERITIES, (True, False)):
+        count = point.total(team, severity, evaluated=evaluated)
+        if count:
+            height = 100 * count / top
+            y -= height
+            style = f"sev-{severity or 'none'}" if evaluated else f"sev-{severity or 'none'} stale"
+            shapes.append(Shape(style, left, y, bar_width, height))
+
+    # A night without problems must look different from one without data.
+    return shapes or [Shape("zero", left, 98, bar_width, 2)]
+
+
+def _charts(history: History, teams: list[str]) -> list[Chart]:
+    """Returns the chart of all problems, and those of the first teams on a common scale."""
+    nights = history.nights
+    if not nights:
+        return []
+
+    top = _scale(max(night.total() for night in nights))
+    charts = [chart(history.points, None, top)]
+    if len(teams) > 1:
+        shown = teams[:TEAM_CHARTS]
+        top = _scale(max(night.total(team) for night, team in product(nights, shown)))
+        charts += [chart(history.points, team, top) for team in shown]
+    return charts
 
 
 def _scale(maximum: int) -> int:
@@ -90,25 +107,17 @@ def _scale(maximum: int) -> int:
 
 
 def render(history: History) -> str:
+    """Returns the page as HTML."""
     from markupsafe import Markup
 
     files = ("style.css", "fault_table.css", "history/page.css")
     style = "".join((html.TEMPLATES / name).read_text("utf-8") for name in files)
-    nights = history.nights
     teams = history.team_names
-    charts = (
-        [chart(history.points, None, _scale(max(point.total() for point in nights)))]
-        if nights
-        else []
-    )
-    if nights and len(teams) > 1:
-        top = _scale(max(point.total(team) for point in nights for team in teams[:TEAM_CHARTS]))
-        charts += [chart(history.points, team, top) for team in teams[:TEAM_CHARTS]]
-
-    return html._environment().get_template("history/page.html.j2").render(  # noqa: SLF001 - same package
+    template = html._environment().get_template("history/page.html.j2")  # noqa: SLF001 - same package
+    return template.render(
         history=history,
         text=text,
-        charts=charts,
+        charts=_charts(history, teams),
         teams=teams,
         fault_table=history.faults,
         rows=ROWS,
@@ -116,4 +125,4 @@ def render(history: History) -> str:
         style_hash=html._csp_hash(style),  # noqa: SLF001
         generated=clock.wall(),
         version=__version__,
-    )  # fmt: skip
+    )

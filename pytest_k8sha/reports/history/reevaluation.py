@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
@@ -20,7 +21,7 @@ from pytest_k8sha.reports.findings import Offender, stable
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.model import ClusterView, ReportModel
 
 COPY_OF = "copy:"
 """The prefix of a twin's identity, before the UID of its source."""
@@ -33,26 +34,15 @@ class Reevaluation:
     def __init__(self, model: ReportModel) -> None:
         self.results = by_key(model)
         self.clusters = {view.name: view for view in model.clusters}
-        self.identities = {
-            view.name: " ".join(sorted(view.uids))
-            if view.uids and not view.facts.get("made")
-            else identity(view.facts)
-            for view in model.clusters
-        }
-        twins = (view for view in model.clusters if view.uids and copies.is_twin(view.facts))
-        self.identities |= {view.name: COPY_OF + " ".join(sorted(view.uids)) for view in twins}
-        if "" in self.identities:  # checks across clusters
-            self.identities[""] = " ".join(
-                sorted(f"{name}={uid}" for name, uid in self.identities.items() if name)
-            )
+        self.identities = _identities(model.clusters)
 
         self._unfinished = {run.id for run in model.runs if run.crashed or run.interrupted}
-        self._without_subject = {
-            (result.name, result.cluster)
-            for result in model.results
-            if result.verdict is Verdict.FAILED
-            and not any(f.verdict is Verdict.FAILED for f in result.findings)
-        }
+        self._without_subject: set[Key] = set()
+        for result in model.results:
+            if result.verdict is Verdict.FAILED and not result.with_verdict(Verdict.FAILED):
+                self._without_subject.add((result.name, result.cluster))
+
+        # Caches, since each earlier finding asks about its check.
         self._obstacles: dict[Key, str] = {}
         self._coverages: dict[Key, Coverage] = {}
         self._passed: dict[Key, set[str]] = {}
@@ -158,18 +148,39 @@ class Reevaluation:
         return is_absent and not self.passed(finding)
 
     def _workload(self, finding: Offender) -> tuple[str, Workloads]:
+        """Returns the workload of a finding, or an empty string, and the workloads of its cluster."""
         if finding.cluster not in self._workloads:
             view = self.clusters.get(finding.cluster)
             self._workloads[finding.cluster] = Workloads(view.results if view else [])
+
         ref = finding.namespaced_object
-        return str(ref) if ref and ref.kind in WORKLOAD_KINDS else "", self._workloads[
-            finding.cluster
-        ]
+        workload = str(ref) if ref and ref.kind in WORKLOAD_KINDS else ""
+        return workload, self._workloads[finding.cluster]
 
     @cached_property
     def _namespaces(self) -> set[tuple[str, str]]:
         """The clusters and namespaces of all subjects of the availability suite."""
-        results = (
-            r for results in self.results.values() for r in results if r.suite == "availability"
-        )
-        return {(r.cluster, ref.namespace) for r in results for ref, _ in with_objects(r.findings)}
+        namespaces: set[tuple[str, str]] = set()
+        for result in chain.from_iterable(self.results.values()):
+            if result.suite == "availability":
+                for ref, _ in with_objects(result.findings):
+                    namespaces.add((result.cluster, ref.namespace))
+        return namespaces
+
+
+def _identities(clusters: list[ClusterView]) -> dict[str, str]:
+    """Returns, by name, the text by which each cluster is recognized on another night."""
+    identities = {}
+    for view in clusters:
+        uids = " ".join(sorted(view.uids))
+        if view.uids and copies.is_twin(view.facts):
+            identities[view.name] = COPY_OF + uids
+        elif view.uids and not view.facts.get("made"):
+            identities[view.name] = uids
+        else:
+            identities[view.name] = identity(view.facts)
+
+    if "" in identities:  # checks across clusters belong to the whole fleet
+        members = [f"{name}={uid}" for name, uid in identities.items() if name]
+        identities[""] = " ".join(sorted(members))
+    return identities

@@ -16,7 +16,7 @@ from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import Offender, foreign_clusters, index
 from pytest_k8sha.reports.findings import match as match_findings
 from pytest_k8sha.reports.history.reevaluation import Reevaluation
-from pytest_k8sha.reports.model import SEVERITIES, ReportModel, severity_rank
+from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.problems import Problem, problems, symptoms
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class _Tonight:
     findings: dict[tuple[str, str], tuple[Offender, Problem]]
     appeared: dict[tuple[str, str], list[Offender]] = field(default_factory=dict)
     """The findings that were not open before, by cluster and object."""
-    trials_only: bool = False
+    experiments_only: bool = False
     shared: set[str] = field(default_factory=set)
     """The ids of findings that several problems have, as equal bindings do. Each of them can be fixed on its own."""
 
@@ -109,42 +109,20 @@ class Tracker:
         self._versions: set[str] = set()
 
     def add(self, name: str, time: datetime, model: ReportModel) -> None:
-        """Adds a night. A run of trials alone is not a night: it changes only the findings of its checks."""
-        evaluation = Reevaluation(model)
-        current = {(evaluation.identities.get(p.cluster, ""), p.id): p for p in problems(model)}
-        listed = [
-            ((uid, f.id), f, problem)
-            for (uid, _), problem in current.items()
-            for f in problem.findings
-        ]
-        by_id = index(f for _, f, _ in listed)
-        findings = {key: (f, problem) for key, f, problem in listed if f is by_id[f.id]}
-        shared = {f.id for key, f, problem in listed if problem is not findings[key][1]}
-        trials_only = bool(model.results) and all(
-            r.impact == "disrupt" or r.check in TRIALS for r in model.results
-        )
-        tonight = _Tonight(
-            time, evaluation, current, findings, trials_only=trials_only, shared=shared
-        )
+        """Adds a night. A run of experiments alone is not a night: it changes only the findings of its checks."""
+        tonight = _read_night(model, time)
         self._rename(tonight, {run.tool_version for run in model.runs} - {""})
-        earlier = {
-            (case.uid, id_): f for case in self.open.values() for id_, f in case.findings.items()
-        }
-        for key in findings.keys() - earlier.keys():
-            offender = findings[key][0]
+
+        earlier: dict[tuple[str, str], OpenFinding] = {}
+        for case in self.open.values():
+            for id_, finding in case.findings.items():
+                earlier[case.uid, id_] = finding
+
+        for key in tonight.findings.keys() - earlier.keys():
+            offender, _ = tonight.findings[key]
             tonight.appeared.setdefault((offender.cluster, _object(offender)), []).append(offender)
 
-        foreign = foreign_clusters(model)
-        for key, problem in current.items():
-            if key not in self.open:
-                first = earlier.get((key[0], problem.findings[0].id))
-                start = first or self._start(tonight, key[0], problem.findings[0])
-                new = first is None and (problem.cluster, key[0]) in self._identities
-                is_foreign = problem.cluster in foreign
-                self.open[key] = Case(
-                    problem.id, problem.cluster, key[0], is_foreign, start.since, start.dated, new
-                )
-
+        self._open_cases(tonight, earlier, foreign_clusters(model))
         for key, case in list(self.open.items()):
             self._update(case, tonight, earlier)
             mark = (case.severity, case.state != "not evaluated") if case.findings else None
@@ -155,28 +133,46 @@ class Tracker:
 
         self._remember(name, tonight, model)
 
+    def _open_cases(
+        self, tonight: _Tonight, earlier: dict[tuple[str, str], OpenFinding], foreign: set[str]
+    ) -> None:
+        """Opens a case for each problem that has none. If its first finding was open in another, it keeps that date."""
+        for (uid, id_), problem in tonight.problems.items():
+            if (uid, id_) in self.open:
+                continue
+
+            lead = problem.findings[0]
+            known = earlier.get((uid, lead.id))
+            start = known or self._start(tonight, uid, lead)
+            self.open[uid, id_] = Case(
+                id=id_,
+                cluster=problem.cluster,
+                uid=uid,
+                foreign=problem.cluster in foreign,
+                since=start.since,
+                dated=start.dated,
+                new=known is None and (problem.cluster, uid) in self._identities,
+            )
+
     def _remember(self, name: str, tonight: _Tonight, model: ReportModel) -> None:
+        """Stores what later nights need to know: which checks were evaluated, and which clusters were checked."""
         evaluation = tonight.evaluation
         time = tonight.time
         for key in evaluation.results:
             if not evaluation.obstacle(key):
-                self._evaluated[evaluation.identities.get(key[1], ""), key] = evaluation.coverage(
-                    key
-                )
+                uid = evaluation.identities.get(key[1], "")
+                self._evaluated[uid, key] = evaluation.coverage(key)
 
-        if tonight.trials_only:
+        if tonight.experiments_only:
             return
 
         checked = {view.name for view in model.clusters if view.totals.judged}
         self._identities.update((cluster, evaluation.identities[cluster]) for cluster in checked)
         self._checked.update(dict.fromkeys(checked, time))
-        expected = {
-            *evaluation.clusters,
-            *(cluster for cluster, at in self._checked.items() if time - at > _SAME_DAY),
-        }
-        self.nights.append(
-            Night(name, time, bool(checked), tuple(sorted(expected - checked - {""})))
-        )
+
+        overdue = {cluster for cluster, at in self._checked.items() if time - at > _SAME_DAY}
+        missing = (overdue | evaluation.clusters.keys()) - checked - {""}
+        self.nights.append(Night(name, time, bool(checked), tuple(sorted(missing))))
 
     def _start(self, tonight: _Tonight, uid: str, offender: Offender) -> OpenFinding:
         coverage = self._evaluated.get((uid, (offender.check, offender.cluster)))
@@ -190,65 +186,65 @@ class Tracker:
         """Continues the cases whose findings have other ids tonight: they narrowed, or had no cause codes."""
         upgraded = bool(versions and self._versions) and versions != self._versions
         self._versions = versions or self._versions
-        candidates = [
-            (case, finding)
-            for case in self.open.values()
-            if tonight.evaluation.identities.get(case.cluster) == case.uid
-            for id_, finding in case.findings.items()
-            # A part of it can split off.
-            if (case.uid, id_) not in tonight.findings or finding.offender.targets
-        ]
+        candidates = self._rename_candidates(tonight)
         if not candidates:
             return
 
-        offenders = index(finding.offender for _, finding in candidates)
-        old = {
-            f.offender.id: (case, f)
-            for case, f in candidates
-            if f.offender is offenders[f.offender.id]
-        }
-        ids = {id_ for case in self.open.values() for id_ in case.findings}
-        new = {
-            id_: offender for (_, id_), (offender, _) in tonight.findings.items() if id_ not in ids
-        }
-        pairs = [
-            (id_, o.id)
-            for id_, olds in match_findings(new.values(), offenders.values()).items()
-            for o in olds
-        ]
-        if upgraded:
-            since, _ = continued(new, offenders, upgraded=True)
-            by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in offenders.items()}
-            reworded = since.keys() - dict(pairs).keys()
-            pairs += [
-                (id_, by_subject[new[id_].check, new[id_].cluster, new[id_].name])
-                for id_ in sorted(reworded)
-            ]
+        old = index(finding.offender for _, finding in candidates)
+        origins = {}
+        for case, finding in candidates:
+            if finding.offender is old[finding.offender.id]:
+                origins[finding.offender.id] = case, finding
 
-        for new_id, old_id in pairs:
-            case, finding = old[old_id]
-            offender, problem = tonight.findings[case.uid, new_id]
-            if (case.uid, old_id) not in tonight.findings:
-                case.findings.pop(old_id, None)
-
-            successor = self.open.get(key := (case.uid, problem.id))
-            if successor is None or case.changes[0][0] < successor.changes[0][0]:
-                # The earlier nights then count tonight's problems: another grouping must not look like progress.
-                kept = successor.findings if successor else {}
-                self.open[key] = replace(
-                    case, id=problem.id, findings=kept, causes=set(), changes=list(case.changes)
-                )
-                self.open[key].first_severity = problem.severity
-
-            self.open[key].findings[new_id] = OpenFinding(offender, finding.since, finding.dated)
-            if finding.offender.code:
-                self.open[key].worse = ""
+        open_ids = {id_ for case in self.open.values() for id_ in case.findings}
+        new = {o.id: o for o, _ in tonight.findings.values() if o.id not in open_ids}
+        for new_id, old_id in _successors(new, old, upgraded=upgraded):
+            case, finding = origins[old_id]
+            self._move(case, finding, new_id, tonight)
 
         self.open = {key: case for key, case in self.open.items() if case.findings}
+
+    def _rename_candidates(self, tonight: _Tonight) -> list[tuple[Case, OpenFinding]]:
+        """Returns the open findings that may have another id tonight."""
+        candidates = []
+        for case in self.open.values():
+            if tonight.evaluation.identities.get(case.cluster) != case.uid:
+                continue
+            for id_, finding in case.findings.items():
+                # A part of a finding about connections can split off, although its id remains.
+                if (case.uid, id_) not in tonight.findings or finding.offender.targets:
+                    candidates.append((case, finding))
+        return candidates
+
+    def _move(self, case: Case, finding: OpenFinding, new_id: str, tonight: _Tonight) -> None:
+        """Continues a finding under its new id, in the case of tonight's problem."""
+        old_id = finding.offender.id
+        if (case.uid, old_id) not in tonight.findings:
+            case.findings.pop(old_id, None)
+
+        offender, problem = tonight.findings[case.uid, new_id]
+        key = case.uid, problem.id
+        successor = self.open.get(key)
+        if successor is None or case.changes[0][0] < successor.changes[0][0]:
+            # The earlier nights then count tonight's problems: another grouping must not look like progress.
+            successor = replace(
+                case,
+                id=problem.id,
+                first_severity=problem.severity,
+                findings=successor.findings if successor else {},
+                causes=set(),
+                changes=list(case.changes),
+            )
+            self.open[key] = successor
+
+        successor.findings[new_id] = OpenFinding(offender, finding.since, finding.dated)
+        if finding.offender.code:
+            successor.worse = ""
 
     def _update(
         self, case: Case, tonight: _Tonight, earlier: dict[tuple[str, str], OpenFinding]
     ) -> None:
+        """Gives a case tonight's findings and state. It keeps the findings that tonight does not show to be gone."""
         problem = tonight.problems.get((case.uid, case.id))
         before = case.findings
         case.findings = {}
@@ -257,16 +253,15 @@ class Tracker:
 
         marks: list[tuple[State, str]] = []
         for id_, finding in before.items():
-            if id_ not in case.findings and (
-                mark := self._absence(case, finding, tonight, confirmed=bool(problem))
-            ):
+            if id_ in case.findings:
+                continue
+            mark = self._absence(case, finding, tonight, confirmed=bool(problem))
+            if mark:
                 case.findings[id_] = finding
                 marks.append(mark)
 
         if not case.findings:
-            deleted = all(
-                tonight.evaluation.deleted(finding.offender) for finding in before.values()
-            )
+            deleted = all(tonight.evaluation.deleted(f.offender) for f in before.values())
             case.state = "deleted" if deleted else "fixed"
             case.reason = ""
             case.closed = tonight.time
@@ -275,32 +270,21 @@ class Tracker:
 
         case.causes &= case.findings.keys()
         severities = {finding.offender.severity for finding in case.findings.values()}
-        case.severity = (
-            severities.pop() if len(severities) == 1 else max(severities, key=severity_rank)
-        )
+        case.severity = max(severities, key=severity_rank)
         if not case.changes:
             case.first_severity = case.severity
+
         if not problem:
             case.state, case.reason = min(marks, key=lambda mark: mark[0] != "absorbed")
-        elif case.severity in SEVERITIES[: SEVERITIES.index(case.first_severity)]:
-            case.state, case.reason = (
-                "worse",
-                f"its severity was {case.first_severity or 'unrated'}",
-            )
+        elif severity_rank(case.severity) > severity_rank(case.first_severity):
+            case.state = "worse"
+            case.reason = f"its severity was {case.first_severity or 'unrated'}"
         else:
-            gained = [
-                offender for offender in problem.findings if (case.uid, offender.id) not in earlier
-            ]
-            earlier_findings = [finding.offender for finding in before.values()]
-            gained = [
-                offender
-                for offender in gained
-                if not symptoms.repeated(offender, problem.cause, earlier_findings)
-            ]
-            case.worse = (
-                _growth(gained, before) if case.findings.keys() != before.keys() else case.worse
-            )
-            case.state, case.reason = ("worse", case.worse) if case.worse else ("open", "")
+            if case.findings.keys() != before.keys():
+                appeared = [o for o in problem.findings if (case.uid, o.id) not in earlier]
+                case.worse = _growth(appeared, problem.cause, before)
+            case.state = "worse" if case.worse else "open"
+            case.reason = case.worse
 
     def _confirm(
         self,
@@ -335,24 +319,65 @@ class Tracker:
         if moved:
             if offender.id not in case.causes:
                 return None
-            return ("absorbed", f"now part of: {moved[1].title}")
+            return "absorbed", f"now part of: {moved[1].title}"
 
-        other_store = offender.cluster not in evaluation.clusters and bool(evaluation.clusters)
+        # The state stays if this run was not meant to evaluate the finding.
         if (
-            tonight.trials_only and (offender.check, offender.cluster) not in evaluation.results
-        ) or (
-            other_store
-            and tonight.time - self._checked.get(offender.cluster, case.since) < _SAME_DAY
+            tonight.experiments_only
+            and (offender.check, offender.cluster) not in evaluation.results
         ):
+            return case.state, case.reason
+        in_other_store = bool(evaluation.clusters) and offender.cluster not in evaluation.clusters
+        last_checked = self._checked.get(offender.cluster, case.since)
+        if in_other_store and tonight.time - last_checked < _SAME_DAY:
             return case.state, case.reason
 
         doubt = evaluation.doubt(offender, case.uid, selected=finding.selected)
-        if offender.id in case.causes and (
-            title := _hidden(case, finding, tonight, confirmed=confirmed)
-        ):
-            return "absorbed", f"hidden by: {title}"
+        if offender.id in case.causes:
+            title = _hidden(case, finding, tonight, confirmed=confirmed)
+            if title:
+                return "absorbed", f"hidden by: {title}"
 
         return ("not evaluated", doubt) if doubt else None
+
+
+def _read_night(model: ReportModel, time: datetime) -> _Tonight:
+    """Indexes the problems and findings of a night by the identity of their cluster."""
+    evaluation = Reevaluation(model)
+    current = {(evaluation.identities.get(p.cluster, ""), p.id): p for p in problems(model)}
+
+    listed = []
+    for (uid, _), problem in current.items():
+        listed += [(uid, finding, problem) for finding in problem.findings]
+
+    # Of several findings with the same id, one stands for all.
+    by_id = index(finding for _, finding, _ in listed)
+    findings = {(uid, f.id): (f, problem) for uid, f, problem in listed if f is by_id[f.id]}
+    shared = {f.id for uid, f, problem in listed if problem is not findings[uid, f.id][1]}
+
+    is_experiment = [r.impact == "disrupt" or r.check in TRIALS for r in model.results]
+    experiments_only = bool(is_experiment) and all(is_experiment)
+    return _Tonight(
+        time, evaluation, current, findings, experiments_only=experiments_only, shared=shared
+    )
+
+
+def _successors(
+    new: dict[str, Offender], old: dict[str, Offender], *, upgraded: bool
+) -> list[tuple[str, str]]:
+    """Returns pairs of ids: a new finding, and an old one that it continues."""
+    pairs = []
+    for id_, matches in match_findings(new.values(), old.values()).items():
+        pairs += [(id_, offender.id) for offender in matches]
+
+    if upgraded:  # another release can have reworded a finding that has no code
+        since, _ = continued(new, old, upgraded=True)
+        by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in old.items()}
+        matched = {id_ for id_, _ in pairs}
+        for id_ in sorted(since.keys() - matched):
+            offender = new[id_]
+            pairs.append((id_, by_subject[offender.check, offender.cluster, offender.name]))
+    return pairs
 
 
 def _object(offender: Offender) -> str:
@@ -379,21 +404,23 @@ def _hidden(case: Case, finding: OpenFinding, tonight: _Tonight, *, confirmed: b
     return ""
 
 
-def _growth(gained: list[Offender], before: dict[str, OpenFinding]) -> str:
-    """Describes the findings that a problem has gained. Fewer values in a cause code are not a gain."""
+def _growth(appeared: list[Offender], cause: str, before: dict[str, OpenFinding]) -> str:
+    """Describes the first finding that a problem has gained. Fewer values in a cause code are not a gain, and neither
+    is a finding that only repeats an earlier one."""
     if not before:
         return ""
 
+    earlier = [finding.offender for finding in before.values()]
     values: dict[tuple[str, str, str], set[str]] = {}
-    for finding in before.values():
-        cause, _, listed = finding.offender.code.partition(":")
-        values.setdefault((finding.offender.check, finding.offender.name, cause), set()).update(
-            listed.split(",")
-        )
+    for offender in earlier:
+        kind, _, listed = offender.code.partition(":")
+        values.setdefault((offender.check, offender.name, kind), set()).update(listed.split(","))
 
-    for offender in gained:
-        cause, _, listed = offender.code.partition(":")
-        earlier = values.get((offender.check, offender.name, cause))
-        if earlier is None or (not listed.isdigit() and not earlier.issuperset(listed.split(","))):
+    for offender in appeared:
+        if symptoms.repeated(offender, cause, earlier):
+            continue
+        kind, _, listed = offender.code.partition(":")
+        known = values.get((offender.check, offender.name, kind))
+        if known is None or (not listed.isdigit() and not known.issuperset(listed.split(","))):
             return f"{offender.check} now also finds: {offender.seen}"
     return ""

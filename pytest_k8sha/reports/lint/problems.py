@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.reports.findings import offenders
+from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.problems import Consequence, TodoItem, problems, todo_list
 from pytest_k8sha.reports.problems.cause_table import cause_table
@@ -30,15 +30,14 @@ _NO_RUN: dict[str, Any] = dict.fromkeys(
 
 def report_of(findings: Iterable[LintFinding]) -> tuple[ReportModel, list[LintFinding]]:
     """Returns the report, and the findings in the order that it has them."""
-    groups = grouped(
-        ((not finding.broken, finding.own_severity, finding.rule.id), finding)
-        for finding in findings
-    )
+    groups = grouped(((not f.broken, f.own_severity, f.rule.id), f) for f in findings)
+    results = []
+    ordered = []
     # The first finding of a problem decides how urgent it is.
-    ordered = [groups[key] for key in sorted(groups)]
-    return ReportModel([*map(_result, ordered)], [], [], []), [
-        finding for group in ordered for finding in group
-    ]
+    for key in sorted(groups):
+        results.append(_result(groups[key]))
+        ordered += groups[key]
+    return ReportModel(results, [], [], []), ordered
 
 
 def _result(findings: Sequence[LintFinding]) -> Result:
@@ -92,23 +91,12 @@ def for_manifests(rules: Iterable[Rule]) -> list[Rule]:
 def classify(result: LintResult, rules: Sequence[Rule]) -> None:
     """Gives each finding its id and cause, decides whether that of a check is broken, and moves the accepted ones."""
     model, ordered = report_of(result.findings)
-    expired = set[str]()
-    unused = set[str]()
-    if rules:
-        from pytest_k8sha.reports import exceptions  # imports pydantic
+    expired, unknown_causes = _apply_exceptions(model, rules)
+    causes = {o.id: problem.cause for problem in problems(model) for o in problem.findings}
 
-        outcome = exceptions.apply(model, for_manifests(rules))
-        expired = {offender.id for offender, _ in outcome.expired}
-        unused = {r.problem for r, _ in outcome.unused if r.problem and not r.findings}
-
-    causes = {
-        offender.id: problem.cause for problem in problems(model) for offender in problem.findings
-    }
     classified = {}
-    table = cause_table()
     for finding, offender in zip(ordered, offenders(model), strict=True):
-        row = table.find(offender) if finding.own_severity == "error" else None
-        is_broken = row is not None and (row[0].refused or row[0].consequence is Consequence.BROKEN)
+        is_broken = finding.own_severity == "error" and _has_broken_cause(offender)
         classified[id(finding)] = replace(
             finding,
             id=offender.id,
@@ -121,29 +109,45 @@ def classify(result: LintResult, rules: Sequence[Rule]) -> None:
     findings = [classified[id(finding)] for finding in result.findings]
     result.findings = [finding for finding in findings if not finding.accepted]
     result.accepted = [finding for finding in findings if finding.accepted]
+
     count = sum(finding.expired for finding in findings)
     if count:
         result.notes.append(f"findings whose exceptions have expired: {count}")
+    for name in unknown_causes:
+        result.notes.append(f"an exception has the unknown cause {name}")
 
-    result.notes += [
-        f"an exception has the unknown cause {name}"
-        for name in sorted(unused - table.causes.keys())
-    ]
+
+def _apply_exceptions(model: ReportModel, rules: Sequence[Rule]) -> tuple[set[str], list[str]]:
+    """Returns the ids of the findings whose exceptions have expired, and the unknown causes that exceptions name."""
+    if not rules:
+        return set(), []
+
+    from pytest_k8sha.reports import exceptions  # imports pydantic
+
+    outcome = exceptions.apply(model, for_manifests(rules))
+    expired = {offender.id for offender, _ in outcome.expired}
+    unused = {rule.problem for rule, _ in outcome.unused if rule.problem and not rule.findings}
+    return expired, sorted(unused - cause_table().causes.keys())
+
+
+def _has_broken_cause(offender: Offender) -> bool:
+    row = cause_table().find(offender)
+    if row is None:
+        return False
+    cause, _ = row
+    return cause.refused or cause.consequence is Consequence.BROKEN
 
 
 def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFinding]]]:
     """Returns the to-do list of classified findings. Several files can have a finding with the same id."""
     model, ordered = report_of(findings)
     by_id = grouped((finding.id, finding) for finding in ordered)
-    return [
-        (
-            item,
-            [
-                finding
-                for p in item.problems
-                for offender in p.findings
-                for finding in by_id.pop(offender.id, ())
-            ],
-        )
-        for item in todo_list(problems(model))
-    ]
+
+    entries = []
+    for item in todo_list(problems(model)):
+        members = []
+        for problem in item.problems:
+            for offender in problem.findings:
+                members += by_id.pop(offender.id, [])
+        entries.append((item, members))
+    return entries

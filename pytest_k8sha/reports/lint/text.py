@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 OTHERS = 3
 """How many of the problems that do not fail get a line."""
+_ONLY_COUNTED = frozenset({"object", "release", "variable"})
 
 
 def lines(result: Result) -> Iterator[str]:
@@ -31,44 +32,59 @@ def lines(result: Result) -> Iterator[str]:
             yield from dict.fromkeys(map(str, alike))
             yield remedy
 
-    passing = [
-        finding
-        for finding in result.findings
-        if not result.fails(finding) and not finding.is_unchecked
-    ]
-    by_cause: dict[str, list[LintFinding]] = {}
-    for item, group in ranked(
-        finding for finding in passing if finding.new is not False or finding.broken
-    ):
-        faults = [finding for finding in group if _is_likely_fault(finding, item)]
-        if faults:
-            by_cause.setdefault(item.cause, []).extend(faults)
-
-    for cause, (first, *rest) in list(by_cause.items())[:OTHERS]:
-        count = len(
-            {finding.object or finding.path for finding in rest} - {first.object or first.path}
-        )
-        where = f"{first.path}:{first.line}" if first.line else first.path
-        remarks = [f"cause {cause}"] * bool(first.outcome) + [f"{count:,} more like it"] * bool(
-            count
-        )
-        yield f"also: {where}: {first.rule.id} {first.message}" + (
-            f" ({'; '.join(remarks)})" if remarks else ""
-        )
+    passing = [f for f in result.findings if not result.fails(f) and not f.is_unchecked]
+    for cause, findings in list(_likely_faults(passing).items())[:OTHERS]:
+        yield _other_problem(cause, findings)
 
     yield from result.notes
     yield from _not_checked(result)
-    kind = "new " * result.compared + ("error" if result.fail_on == "error" else "broken finding")
-    verdict = f"failed: {plural(len(failing), kind)}" if failing else f"no {kind}s"
-    counts = [f"{verdict} in {plural(result.objects, 'object')}"]
-    if result.missed_everything and not failing:
-        counts = ["failed: nothing was checked, because no manifest could be read or rendered"]
+    yield _totals(result, failing=len(failing), passing=len(passing))
 
-    counts += [f"{len(result.accepted):,} accepted by exceptions"] if result.accepted else []
+
+def _likely_faults(passing: list[LintFinding]) -> dict[str, list[LintFinding]]:
+    """Returns, by cause, the findings that deserve a line although they do not fail. The most urgent come first."""
+    candidates = [finding for finding in passing if finding.new is not False or finding.broken]
+    by_cause: dict[str, list[LintFinding]] = {}
+    for item, group in ranked(candidates):
+        faults = [finding for finding in group if _is_likely_fault(finding, item)]
+        if faults:
+            by_cause.setdefault(item.cause, []).extend(faults)
+    return by_cause
+
+
+def _other_problem(cause: str, findings: list[LintFinding]) -> str:
+    """Describes the first finding of a cause, and counts the other objects that have it."""
+    first = findings[0]
+    remarks = []
+    if first.outcome:
+        remarks.append(f"cause {cause}")
+    others = len({finding.object or finding.path for finding in findings}) - 1
+    if others:
+        remarks.append(f"{others:,} more like it")
+
+    where = f"{first.path}:{first.line}" if first.line else first.path
+    line = f"also: {where}: {first.rule.id} {first.message}"
+    return f"{line} ({'; '.join(remarks)})" if remarks else line
+
+
+def _totals(result: Result, *, failing: int, passing: int) -> str:
+    kind = "error" if result.fail_on == "error" else "broken finding"
+    if result.compared:
+        kind = f"new {kind}"
+
+    objects = plural(result.objects, "object")
+    if failing:
+        parts = [f"failed: {plural(failing, kind)} in {objects}"]
+    elif result.missed_everything:
+        parts = ["failed: nothing was checked, because no manifest could be read or rendered"]
+    else:
+        parts = [f"no {kind}s in {objects}"]
+
+    if result.accepted:
+        parts.append(f"{len(result.accepted):,} accepted by exceptions")
     if passing:
-        counts.append(f"plain `k8sha lint` lists {plural(len(passing), 'other finding')}")
-
-    yield "; ".join(counts)
+        parts.append(f"plain `k8sha lint` lists {plural(passing, 'other finding')}")
+    return "; ".join(parts)
 
 
 def _is_likely_fault(finding: LintFinding, item: TodoItem) -> bool:
@@ -87,32 +103,16 @@ def _is_likely_fault(finding: LintFinding, item: TodoItem) -> bool:
 def _not_checked(result: Result) -> Iterator[str]:
     """Groups the files and folders that were not checked by their reason, and counts the objects. Files of other
     programs are left out."""
-    groups: dict[tuple[str, str], dict[str, str]] = {}
     unread = result.unread
-    parts = []
-    entries = [
-        e for e in result.skipped if e.reason not in {NOT_A_MANIFEST, NO_OBJECTS, FIELDS_ONLY}
-    ]
-    listed = {entry.name for entry in entries}
-    files = [path for path in sorted(unread - listed) if str(Path(path).parent) not in listed]
-    entries += [Skipped("file", path, "a template, a patch, or unreadable", path) for path in files]
-    counts = Counter(
-        entry.type for entry in entries if entry.type in {"object", "release", "variable"}
-    )
-    for entry in sorted(entries, key=lambda entry: entry.name not in unread):
-        if entry.type not in counts:
-            groups.setdefault((entry.type, entry.reason.partition(";")[0]), {})[entry.name] = (
-                entry.reason
-            )
-
-    for (type_, reason), names in groups.items():
-        name = next(iter(names)) if len(names) == 1 else plural(len(names), type_)
-        parts.append(f"{name} ({names[name] if unread == {name} else reason})")
-
+    entries = _skipped(result)
+    counts = Counter(entry.type for entry in entries if entry.type in _ONLY_COUNTED)
+    parts = list(_by_reason([entry for entry in entries if entry.type not in counts], unread))
     parts += [plural(count, type_) for type_, count in counts.items()]
-    parts += [plural(len(result.unknown), "unknown result")] if result.unknown else []
+    if result.unknown:
+        parts.append(plural(len(result.unknown), "unknown result"))
     if parts:
         yield f"not checked: {', '.join(parts)}; --format json lists them"
+
     if result.missed_everything:
         yield (
             "    remedy: install the missing program or dependency, put example values into ci/test-values.yaml in "
@@ -120,3 +120,29 @@ def _not_checked(result: Result) -> Iterator[str]:
         )
     elif result.nothing_checked:
         yield "nothing was checked: the input has nothing that a rule applies to"
+
+
+def _skipped(result: Result) -> list[Skipped]:
+    """Returns what the linter skipped, and the unread files that are not among it, alone or with their folder."""
+    ignored = {NOT_A_MANIFEST, NO_OBJECTS, FIELDS_ONLY}
+    entries = [entry for entry in result.skipped if entry.reason not in ignored]
+    listed = {entry.name for entry in entries}
+    for path in sorted(result.unread - listed):
+        if str(Path(path).parent) not in listed:
+            entries.append(Skipped("file", path, "a template, a patch, or unreadable", path))
+    return entries
+
+
+def _by_reason(entries: list[Skipped], unread: set[str]) -> Iterator[str]:
+    """Yields a text for each type and reason, unread files first. The only unread file gets its whole reason."""
+    groups: dict[tuple[str, str], dict[str, str]] = {}
+    for entry in sorted(entries, key=lambda entry: entry.name not in unread):
+        short_reason = entry.reason.partition(";")[0]
+        groups.setdefault((entry.type, short_reason), {})[entry.name] = entry.reason
+
+    for (type_, short_reason), reasons in groups.items():
+        if len(reasons) > 1:
+            yield f"{plural(len(reasons), type_)} ({short_reason})"
+        else:
+            ((name, reason),) = reasons.items()
+            yield f"{name} ({reason if unread == {name} else short_reason})"

@@ -6,7 +6,7 @@ findings are not reported as new.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.compare import by_key, continued, coverage_of
 from pytest_k8sha.reports.findings import Offender, index, match, offenders
-from pytest_k8sha.reports.problems import problems, symptoms
+from pytest_k8sha.reports.problems import Problem, problems, symptoms
 from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
@@ -109,53 +109,65 @@ def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
     if not model.verified:
         return Changes(before, problem=problem)
 
-    lasting = [c for c in model.clusters if not c.facts.get("made") or copies.is_twin(c.facts)]
-    uid = next((cluster.uids[0] for cluster in lasting if cluster.uids), before.uid)
-    if before.uid and uid != before.uid:
+    uid = _lasting_uid(model, default=before.uid)
+    if before.uid and uid != before.uid:  # the name stands for another cluster
         before = ClusterBaseline()
 
     outcome = Changes(before.model_copy(update={"uid": uid}), problem=problem)
     _compare_findings(outcome, model, before)
-    after = outcome.baseline
-    open_results = [result for result in model.results if is_open(result)]
-    outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
-    absent = set(before.unjudged) - {result.name for result in (*model.results, *model.absent)}
-    after.unjudged = sorted(absent | {result.name for result in open_results})
-    overflowing = [result for result in model.results if result.partly_kept]
-    outcome.grown = [r for r in overflowing if r.failed_subjects > before.overflow.get(r.name, 0)]
-    counted = {result.name for result in (*model.results, *model.absent) if not is_open(result)}
-    after.overflow = {name: count for name, count in before.overflow.items() if name not in counted}
-    after.overflow |= {result.name: result.failed_subjects for result in overflowing}
+    _compare_open_results(outcome, model, before)
+    _compare_overflow(outcome, model, before)
+
     if not problem:
-        after.night = night
-        after.results = len(model.results)
-        after.version = model.runs[0].tool_version
+        outcome.baseline.night = night
+        outcome.baseline.results = len(model.results)
+        outcome.baseline.version = model.runs[0].tool_version
     return outcome
 
 
+def problem_ids(found: Iterable[Problem]) -> dict[str, str]:
+    """Returns the id of each finding's problem, by the id of the finding."""
+    return {finding.id: problem.id for problem in found for finding in problem.findings}
+
+
+def _lasting_uid(model: ReportModel, default: str) -> str:
+    """Returns the UID of the cluster, or of a copy's source. A cluster that the run created has a new one each time."""
+    for cluster in model.clusters:
+        if cluster.uids and (not cluster.facts.get("made") or copies.is_twin(cluster.facts)):
+            return cluster.uids[0]
+    return default
+
+
+def _compare_open_results(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
+    """Finds the checks that have become inconclusive. One that did not run keeps its state."""
+    open_results = [result for result in model.results if is_open(result)]
+    outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
+
+    ran = {result.name for result in (*model.results, *model.absent)}
+    still_open = {result.name for result in open_results}
+    outcome.baseline.unjudged = sorted((set(before.unjudged) - ran) | still_open)
+
+
+def _compare_overflow(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
+    """Compares the counts of the checks that have more findings than a record keeps."""
+    overflowing = [result for result in model.results if result.partly_kept]
+    outcome.grown = [r for r in overflowing if r.failed_subjects > before.overflow.get(r.name, 0)]
+
+    counted = {result.name for result in (*model.results, *model.absent) if not is_open(result)}
+    overflow = {name: count for name, count in before.overflow.items() if name not in counted}
+    for result in overflowing:
+        overflow[result.name] = result.failed_subjects
+    outcome.baseline.overflow = overflow
+
+
 def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBaseline) -> None:
-    earlier = {offender.id: offender for offender in before.findings}
+    """Sorts the findings into new, unchanged and resolved, and updates those of the baseline."""
     current = index(offenders(model))
     upgraded = before.version not in {"", model.runs[0].tool_version}
-    since, absent = continued(current, earlier, upgraded=upgraded)
-    for id_, merged in (
-        match(current.values(), [*before.findings, *before.accepted]).items()
-        if before.accepted
-        else ()
-    ):
-        if id_ not in since and (
-            unaccepted := [offender for offender in merged if not offender.accepted]
-        ):
-            since[id_], absent = (
-                unaccepted[0].since,
-                [offender for offender in absent if offender not in unaccepted],
-            )
-
+    since, absent = _continued(current, before, upgraded=upgraded)
     tonight = problems(model)
     since = symptoms.first_seen(tonight, before.findings) | since
-    outcome.baseline.accepted = [
-        replace(o, fix=None) for o in current.values() if o.accepted and o.targets
-    ]
+
     for id_, offender in current.items():
         if offender.accepted:
             continue  # it leaves the baseline, and is new when its exception ends
@@ -165,22 +177,39 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
             outcome.new.append(offender)
 
     results = by_key(model)
-    pending: list[Offender] = []
     coverages = coverage_of(results, absent)
+    not_checked: list[Offender] = []
     for offender in absent:
         key = offender.check, offender.cluster
         if not model.missing and _is_resolved(offender, results.get(key, []), coverages[key]):
             outcome.resolved.append(offender)
         else:
-            pending.append(offender)
+            not_checked.append(offender)
 
-    outcome.baseline.findings = [*outcome.new, *outcome.unchanged, *pending]
-    ids = before.problem_ids | {
-        finding.id: problem.id for problem in tonight for finding in problem.findings
-    }
-    outcome.baseline.problem_ids = {
-        o.id: ids[o.id] for o in outcome.baseline.findings if o.id in ids
-    }
+    baseline = outcome.baseline
+    baseline.findings = [*outcome.new, *outcome.unchanged, *not_checked]
+    baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
+    ids = before.problem_ids | problem_ids(tonight)
+    baseline.problem_ids = {o.id: ids[o.id] for o in baseline.findings if o.id in ids}
+
+
+def _continued(
+    current: dict[str, Offender], before: ClusterBaseline, *, upgraded: bool
+) -> tuple[dict[str, str], list[Offender]]:
+    """Returns when each finding that is not new was first seen, by id, and the earlier findings that are absent."""
+    earlier = {offender.id: offender for offender in before.findings}
+    since, absent = continued(current, earlier, upgraded=upgraded)
+    if not before.accepted:
+        return since, absent
+
+    # Closing a port can merge an accepted finding with another one. The result continues that other one.
+    matches = match(current.values(), [*before.findings, *before.accepted])
+    for id_, merged in matches.items():
+        unaccepted = [offender for offender in merged if not offender.accepted]
+        if unaccepted and id_ not in since:
+            since[id_] = unaccepted[0].since
+            absent = [offender for offender in absent if offender not in unaccepted]
+    return since, absent
 
 
 def _is_resolved(offender: Offender, results: list[Result], coverage: Coverage) -> bool:

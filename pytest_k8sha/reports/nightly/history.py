@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports.history import page
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
@@ -32,25 +31,39 @@ _TRIAL_KEY = re.compile(r"trials/(?:.+/)?(?:record[^/]*\.jsonl|drill\.yaml)")
 
 def record_keys(store: Store, notes: list[str]) -> dict[str, list[str]]:
     """Returns the keys of each night's records, oldest night first. Raises `EnvironmentFailure`."""
-    try:
-        baseline = Baseline.load(store)
-    except EnvironmentFailure:
-        if not isinstance(store, SupportsListing):
-            raise
-        # The listing has the same nights, and raises if the store itself fails.
-        baseline = Baseline()
-
     if not isinstance(store, SupportsListing):
+        keys = _keys_in_baseline(Baseline.load(store))
         notes.append(
             f"{store.location} cannot list its objects, so only the clusters of its baseline are read."
         )
-        names = [name for cluster in baseline.clusters for name in (cluster, f"{cluster}.lost")]
-        return {night: [record_key(night, name) for name in names] for night in baseline.nights}
+        return keys
 
-    matches = filter(None, map(_RECORD_KEY.fullmatch, store.list_keys("nights")))
-    listed = grouped((match[1], match[0]) for match in matches if re.fullmatch(NIGHT, match[1]))
-    unreported = {night: keys for night, keys in listed.items() if night not in baseline.nights}
-    return unreported | {night: listed.get(night, []) for night in baseline.nights}
+    try:
+        reported = Baseline.load(store).nights
+    except EnvironmentFailure:
+        # The listing has the same nights, and raises if the store itself fails.
+        reported = []
+
+    listed: dict[str, list[str]] = {}
+    for key in store.list_keys("nights"):
+        match = _RECORD_KEY.fullmatch(key)
+        if match and re.fullmatch(NIGHT, match[1]):
+            listed.setdefault(match[1], []).append(key)
+
+    unreported = [night for night in listed if night not in reported]
+    return {night: listed.get(night, []) for night in (*unreported, *reported)}
+
+
+def _keys_in_baseline(baseline: Baseline) -> dict[str, list[str]]:
+    """Returns the keys that the records of each night can have."""
+    names = []
+    for cluster in baseline.clusters:
+        names += [cluster, f"{cluster}.lost"]
+
+    keys = {}
+    for night in baseline.nights:
+        keys[night] = [record_key(night, name) for name in names]
+    return keys
 
 
 def add_store(

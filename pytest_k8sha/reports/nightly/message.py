@@ -18,17 +18,36 @@ from pytest_k8sha.reports.findings import (
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.model import SEVERITIES
+from pytest_k8sha.reports.nightly.baseline import problem_ids
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.screen import Part, cut, fit, listing, rows
 from pytest_k8sha.reports.terminal import Overview, reference
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.model import Result
     from pytest_k8sha.reports.nightly.outcome import Outcome
 
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""
 IN_DATA = 100
-_NOT_IN_DATA = frozenset({"fix", "object", "related", "location", "symptom_of"})
+_FINDING_FIELDS = (
+    "id",
+    "check",
+    "cluster",
+    "severity",
+    "subject",
+    "seen",
+    "name",
+    "cause",
+    "since",
+    "accepted",
+    "remedy",
+    "code",
+    "namespace",
+    "team",
+    "on_copy",
+    "targets",
+)
 _PROBLEM_FIELDS = (
     "id",
     "cause",
@@ -51,16 +70,19 @@ def notification(outcome: Outcome, link: str = "") -> Notification:
 
 
 def team_notification(outcome: Outcome, team: str, link: str = "") -> Notification:
+    """Returns the notification for the receiver of one team, with only its new problems."""
     new_problems = outcome.new_problems(team)
-    new_ids = {offender.id for _, offender in outcome.new_of(team)}
-    findings = [
-        (o.cluster, o) for problem in new_problems for o in problem.findings if o.id in new_ids
-    ]
-    clusters = listed(sorted({cluster for cluster, offender in outcome.new_of(team)}), SHOWN)
+    new = outcome.new_of(team)
+    new_ids = {offender.id for _, offender in new}
+    findings = []
+    for problem in new_problems:
+        findings += [(o.cluster, o) for o in problem.findings if o.id in new_ids]
+
+    clusters = listed(sorted({cluster for cluster, _ in new}), SHOWN)
+    heading = f"k8sha for team {team} on {clusters}: {_counted(new_problems)}"
     todo = _todo(outcome, new_problems, SHOWN, team)
     text = [*todo, _totals(outcome, team), *_next_steps(outcome, new_problems, team)]
     data = {**_data(outcome, findings, new_problems), "team": team}
-    heading = f"k8sha for team {team} on {clusters}: {_counted(new_problems)}"
     return Notification("findings", heading, "\n".join(text), link=link, data=data)
 
 
@@ -71,17 +93,21 @@ def _data(
     return {
         "night": outcome.night.name,
         "new": len(findings),
-        "findings": [
-            {key: value for key, value in vars(offender).items() if key not in _NOT_IN_DATA}
-            | {"cluster": cluster}
-            for cluster, offender in findings[:IN_DATA]
-        ],
-        "problems": [
-            {key: getattr(problem, key) for key in _PROBLEM_FIELDS}
-            | {"consequence": problem.consequence.label}
-            for problem in new_problems[:IN_DATA]
-        ],
+        "findings": [_finding_data(offender, cluster) for cluster, offender in findings[:IN_DATA]],
+        "problems": [_problem_data(problem) for problem in new_problems[:IN_DATA]],
     }
+
+
+def _finding_data(offender: Offender, cluster: str) -> dict[str, Any]:
+    data = {key: getattr(offender, key) for key in _FINDING_FIELDS}
+    data["cluster"] = cluster
+    return data
+
+
+def _problem_data(problem: Problem) -> dict[str, Any]:
+    data = {key: getattr(problem, key) for key in _PROBLEM_FIELDS}
+    data["consequence"] = problem.consequence.label
+    return data
 
 
 def _counted(new_problems: list[Problem]) -> str:
@@ -93,6 +119,7 @@ def _counted(new_problems: list[Problem]) -> str:
 
 
 def title(outcome: Outcome) -> str:
+    """Returns one line that names the clusters, and counts what is new or went wrong."""
     changes = outcome.changes.values()
     parts = [_counted(outcome.new_problems())] if outcome.new else []
     for count, noun, state in (
@@ -101,19 +128,19 @@ def title(outcome: Outcome) -> str:
         (sum(len(change.unjudged) for change in changes), "check", "without a complete verdict"),
         (sum(len(change.grown) for change in changes), "check", "with more findings"),
     ):
-        parts += [f"{plural(count, noun)} {state}"] if count else []
+        if count:
+            parts.append(f"{plural(count, noun)} {state}")
 
-    clusters = [name for name, change in outcome.changes.items() if change.noteworthy] or list(
-        outcome.changes
-    )
-    if not parts:
-        parts = [
-            "nothing new, but the run still fails"
-            if outcome.fails(outcome.level)
-            else "nothing new"
-        ]
+    if parts:
+        text = "; ".join(parts)
+    elif outcome.fails(outcome.level):
+        text = "nothing new, but the run still fails"
+    else:
+        text = "nothing new"
 
-    return f"k8sha on {listed(clusters, SHOWN)}: {'; '.join(parts)}"
+    noteworthy = [name for name, change in outcome.changes.items() if change.noteworthy]
+    clusters = noteworthy or list(outcome.changes)
+    return f"k8sha on {listed(clusters, SHOWN)}: {text}"
 
 
 def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
@@ -135,18 +162,22 @@ def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
 def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int) -> list[str]:
     """Returns what changed and why the night fails, and then the result as `k8sha run` shows it, in ``limit`` rows.
     ``arguments`` select the night's records in other commands."""
+    # On the first night everything is new, and the overview lists it.
     new = todo_list(outcome.new_problems()) if _has_earlier(outcome) else []
-    accept = f"To accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
+    new_titles = [f"NEW [{reference(item)}] {item.title}" for item in new]
+
+    accept = []
+    if outcome.fails(outcome.level) and not outcome.problems:
+        accept.append(f"To accept one: k8sha accept ID --until DATE --reason TEXT{arguments}")
+
     gaps = f"k8sha findings --not-evaluated{arguments}"
     parts = [
         Part([(0, [cut(title(outcome), 2)])]),
         listing(_unchecked(outcome), gaps),
-        listing(
-            [f"NEW [{reference(item)}] {item.title}" for item in new], f"k8sha findings{arguments}"
-        ),
+        listing(new_titles, f"k8sha findings{arguments}"),
         listing(_without_verdict(outcome), gaps),
         listing(_known_causes(outcome), f"k8sha accept{arguments}"),
-        Part([(1, [accept] if outcome.fails(outcome.level) and not outcome.problems else [])]),
+        Part([(1, accept)]),
         Part([(0, [_totals(outcome), ""])]),
     ]
     changes = fit(parts, limit // 2)
@@ -195,86 +226,101 @@ def _unaccepted(subjects: Iterable[Offender]) -> str:
 def _known_causes(outcome: Outcome) -> list[str]:
     """Names what fails the run, although it is not new."""
     if outcome.level == "new":
-        new_ids = {offender.id for _, offender in outcome.new}
-        expired = (
-            [rule for o, rule in outcome.exceptions.expired if o.id not in new_ids]
-            if outcome.exceptions
-            else []
-        )
-        texts = (
-            f"EXPIRED on {rule.until}: the exception for {_short(rule.label)}" for rule in expired
-        )
-        return list(dict.fromkeys(texts))
+        return _expired_exceptions(outcome)
 
-    causes = []
     foreign = foreign_clusters(outcome.model)
+    causes = []
     for result in threshold.failing(outcome.model, outcome.level):
-        is_foreign = result.cluster in foreign
-        prefix = f"FAILS --fail-on {outcome.level}: {result.name}"
-        subject = _unaccepted(of_result(result, foreign=is_foreign))
-        if subject:
-            causes.append(f"{prefix} failed on {result.cluster}: {subject}")
-        elif subject := _unaccepted(inconclusive_subjects(result, foreign=is_foreign).values()):
-            causes.append(f"{prefix} is inconclusive on {result.cluster}: {subject}")
-        else:
-            causes.append(
-                f"{prefix} has no complete verdict on {result.cluster}: {_short(open_question(result))}"
-            )
+        reason = _why_it_fails(result, foreign=result.cluster in foreign)
+        causes.append(f"FAILS --fail-on {outcome.level}: {result.name} {reason}")
     return causes
+
+
+def _expired_exceptions(outcome: Outcome) -> list[str]:
+    """Names the expired exceptions, except those that the entry of a new finding mentions."""
+    if not outcome.exceptions:
+        return []
+
+    new_ids = {offender.id for _, offender in outcome.new}
+    texts = []
+    for offender, rule in outcome.exceptions.expired:
+        if offender.id not in new_ids:
+            texts.append(f"EXPIRED on {rule.until}: the exception for {_short(rule.label)}")
+    return list(dict.fromkeys(texts))
+
+
+def _why_it_fails(result: Result, *, foreign: bool) -> str:
+    failed = _unaccepted(of_result(result, foreign=foreign))
+    if failed:
+        return f"failed on {result.cluster}: {failed}"
+
+    inconclusive = _unaccepted(inconclusive_subjects(result, foreign=foreign).values())
+    if inconclusive:
+        return f"is inconclusive on {result.cluster}: {inconclusive}"
+    return f"has no complete verdict on {result.cluster}: {_short(open_question(result))}"
 
 
 def _todo(
     outcome: Outcome, new_problems: list[Problem], limit: int | None, team: str = ""
 ) -> list[str]:
+    """Returns a text of several lines for each of the first entries of the to-do list, and counts the rest."""
     items = todo_list(new_problems)
-    entries = enumerate(items[:limit], 1)
     new_ids = {offender.id for _, offender in outcome.new_of(team)}
-    texts = [
-        f"{number}. " + "\n".join(_entry(outcome, item, new_ids, limit, team))
-        for number, item in entries
-    ]
+    texts = []
+    for number, item in enumerate(items[:limit], 1):
+        entry = "\n".join(_entry(outcome, item, new_ids, limit, team))
+        texts.append(f"{number}. {entry}")
+
     rest = sum(len(item.problems) for item in items[len(texts) :])
-    return texts + ([f"and {plural(rest, 'further problem')} in the report"] if rest else [])
+    if rest:
+        texts.append(f"and {plural(rest, 'further problem')} in the report")
+    return texts
 
 
 def _entry(
     outcome: Outcome, item: TodoItem, new_ids: set[str], limit: int | None, team: str
 ) -> Iterator[str]:
-    expired = (
-        {offender.id: rule for offender, rule in outcome.exceptions.expired}
-        if outcome.exceptions
-        else {}
-    )
+    """Yields the lines of one entry: its title, its first problems, the remedy, and the command to go on with."""
+    expired = {}
+    if outcome.exceptions:
+        expired = {offender.id: str(rule) for offender, rule in outcome.exceptions.expired}
+
     yield f"{_short(item.title)} ({item.severity or 'unrated'}; {item.consequence.label})"
     for problem in item.problems[:limit]:
         new = [finding for finding in problem.findings if finding.id in new_ids]
-        where = ", ".join(
-            filter(None, [problem.cluster, "" if team else problem.team, new[0].check, new[0].id])
-        )
-        where += ", on a copy" if new[0].on_copy else ""
-        yield f"- {_short(': '.join(filter(None, [new[0].subject, new[0].seen])))} ({where})"
-        for rule in dict.fromkeys(
-            str(expired[finding.id]) for finding in new if finding.id in expired
-        ):
+        yield _problem_line(problem, new[0], with_team=not team)
+        for rule in dict.fromkeys(expired[f.id] for f in new if f.id in expired):
             yield f"  Its exception has expired: {rule}"
 
-    if limit and item.problems[limit:]:
+    if limit and len(item.problems) > limit:
         yield f"- and {len(item.problems) - limit:,} more"
     if item.remedy:
         yield f"Remedy: {_short(item.remedy)}"
 
-    first = item.problems[0].findings[0]
-    why = next((result.why for result in outcome.model.results if result.name == first.check), "")
+    check = item.problems[0].findings[0].check
+    why = next((result.why for result in outcome.model.results if result.name == check), "")
     if why:
         yield f"Why it matters: {_short(why)}"
 
-    label, command = (
-        ("Patch", "fix")
-        if any(problem.fix for problem in item.problems)
-        else ("Details", "explain")
-    )
-    yield f"{label}: {commands.command('k8sha {} {} {}', command, reference(item), _team_option(team))}"
+    if any(problem.fix for problem in item.problems):
+        yield "Patch: " + commands.command("k8sha fix {} {}", reference(item), _team_option(team))
+    else:
+        yield "Details: " + commands.command(
+            "k8sha explain {} {}", reference(item), _team_option(team)
+        )
     yield ""
+
+
+def _problem_line(problem: Problem, finding: Offender, *, with_team: bool) -> str:
+    observation = ": ".join(filter(None, [finding.subject, finding.seen]))
+    details = [
+        problem.cluster,
+        problem.team if with_team else "",
+        finding.check,
+        finding.id,
+        "on a copy" if finding.on_copy else "",
+    ]
+    return f"- {_short(observation)} ({', '.join(filter(None, details))})"
 
 
 def _team_option(team: str) -> commands.Options:
@@ -311,41 +357,42 @@ def _totals(outcome: Outcome, team: str = "") -> str:
     if not _has_earlier(outcome):
         return "No earlier nightly run completed, so every problem is new."
 
-    tonight = {
-        finding.id: problem.id
-        for problem in problems(outcome.model)
-        for finding in problem.findings
-    }
-    ids = {
-        k: v
-        for name in outcome.changes
-        for k, v in outcome.night.baseline.of(name).problem_ids.items()
-    } | tonight
-
-    def problem_ids(findings: Iterable[Offender]) -> set[str]:
-        return {ids.get(o.id, o.id) for o in findings if not team or o.team == team}
-
+    tonight = problem_ids(problems(outcome.model))
+    problem_of: dict[str, str] = {}
+    earlier: list[Offender] = []
+    resolved: list[Offender] = []
     new_ids = {offender.id for _, offender in outcome.new}
-    earlier = [
-        o for name in outcome.changes for o in outcome.unresolved(name) if o.id not in new_ids
-    ]
-    still_open = problem_ids(earlier)
-    current = set(tonight.values())
-    with_resolved = problem_ids(o for change in outcome.changes.values() for o in change.resolved)
-    resolved = len(with_resolved - still_open - current)
-    if not still_open:
-        return f"Earlier problems: {resolved} resolved."
+    for cluster, change in outcome.changes.items():
+        problem_of |= outcome.night.baseline.of(cluster).problem_ids
+        earlier += [o for o in outcome.unresolved(cluster) if o.id not in new_ids]
+        resolved += change.resolved
+    problem_of |= tonight
 
-    note = f" ({unchecked} not checked again)" if (unchecked := len(still_open - current)) else ""
-    oldest = min(o.since[:10] for o in earlier if not team or o.team == team)
-    return f"Earlier problems: {resolved} resolved, {len(still_open)} still open{note}, the oldest since {oldest}."
+    if team:
+        earlier = [offender for offender in earlier if offender.team == team]
+        resolved = [offender for offender in resolved if offender.team == team]
+
+    # A finding whose problem is not known counts as a problem of its own.
+    still_open = {problem_of.get(offender.id, offender.id) for offender in earlier}
+    with_resolved = {problem_of.get(offender.id, offender.id) for offender in resolved}
+    current = set(tonight.values())
+    text = f"Earlier problems: {len(with_resolved - still_open - current)} resolved"
+    if not still_open:
+        return f"{text}."
+
+    unchecked = len(still_open - current)
+    note = f" ({unchecked} not checked again)" if unchecked else ""
+    oldest = min(offender.since[:10] for offender in earlier)
+    return f"{text}, {len(still_open)} still open{note}, the oldest since {oldest}."
 
 
 def _first(texts: list[str], limit: int | None, noun: str) -> list[str]:
-    rest = len(texts) - len(texts[:limit])
-    return texts[:limit] + (
-        [f"and {plural(rest, f'further {noun}')} in the report"] if rest else []
-    )
+    """Returns the first texts, and a line that counts the others."""
+    shown = texts[:limit]
+    rest = len(texts) - len(shown)
+    if rest:
+        shown.append(f"and {plural(rest, f'further {noun}')} in the report")
+    return shown
 
 
 def _short(text: str) -> str:

@@ -11,7 +11,7 @@ from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports.dependencies.text import POSSIBLE
 from pytest_k8sha.reports.screen import COLUMNS, Part, wrap
 from pytest_k8sha.reports.whatif.answer import Sentence, answers
-from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Grid, HeatMap
+from pytest_k8sha.reports.whatif.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
@@ -30,50 +30,49 @@ def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[Pa
     """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
     ``arguments`` is added to each suggested command."""
     for answer in answers(model):
-        heading = ["", *wrap(f"{answer.cluster}:")] if model.clusters[1:] else [""]
-        heading += wrap(answer.scope, limit=3) if answer.scope else []
-        versions = (
-            [*heading, *_sentences(answer.sentences, count, arguments)] for count in _SENTENCES
-        )
-        sentences = Part([*enumerate(versions, priority)])
+        heading = [""]
+        if len(model.clusters) > 1:
+            heading += wrap(f"{answer.cluster}:")
+        if answer.scope:
+            heading += wrap(answer.scope, limit=3)
+
+        versions = [heading + _sentences(answer.sentences, n, arguments) for n in _SENTENCES]
+        sentences = _growing(versions, priority)
         yield sentences
+
         if answer.outages:
-            yield Part(
-                [*enumerate((_outages(answer.outages, count) for count in _UNKNOWN), priority)],
-                sentences,
-            )
+            versions = [_outages(answer.outages, count) for count in _UNKNOWN]
+            yield _growing(versions, priority, sentences)
 
         grid = Grid(answer.results)
         if grid.workloads:
-            yield Part(
-                [*enumerate((_widest_map(grid, count) for count in _WORKLOADS), priority + 1)],
-                sentences,
-            )
+            versions = [_widest_map(grid, count) for count in _WORKLOADS]
+            yield _growing(versions, priority + 1, sentences)
 
         if answer.unknown:
-            yield Part(
-                [*enumerate((_unknown(answer.unknown, n, arguments) for n in _UNKNOWN), priority)],
-                sentences,
-            )
+            versions = [_unknown(answer.unknown, count, arguments) for count in _UNKNOWN]
+            yield _growing(versions, priority, sentences)
+
+
+def _growing(versions: list[list[str]], priority: int, after: Part | None = None) -> Part:
+    """Returns a part in which each longer version has the next priority."""
+    return Part(list(enumerate(versions, priority)), after)
 
 
 def _sentences(sentences: Sequence[Sentence], count: int, arguments: str) -> list[str]:
+    """Returns the lines of the first sentences, and counts the others by verdict."""
     lines = []
     for sentence in sentences[:count]:
-        symbol = (
-            VERDICT_STATES[sentence.verdict].symbol if sentence.verdict in VERDICT_STATES else "*"
-        )
+        state = VERDICT_STATES.get(sentence.verdict)
+        symbol = "*" if state is None else state.symbol
         lines += wrap(sentence.text, f"{symbol} ", limit=4)
 
     rest = Counter(sentence.verdict for sentence in sentences[count:])
     for verdict, command in ((Verdict.FAILED, "k8sha findings"), (Verdict.INCONCLUSIVE, _GAPS)):
-        lines += (
-            [f"  and {rest.pop(verdict):,} more {verdict}: {command}{arguments}"]
-            if verdict in rest
-            else []
-        )
-
-    lines += [f"  and {rest.total():,} more without a finding, in the report"] if rest else []
+        if verdict in rest:
+            lines.append(f"  and {rest.pop(verdict):,} more {verdict}: {command}{arguments}")
+    if rest:
+        lines.append(f"  and {rest.total():,} more without a finding, in the report")
     return lines
 
 
@@ -110,26 +109,31 @@ def _widest_map(grid: Grid, workloads: int) -> list[str]:
 
 
 def _table(heat_map: HeatMap) -> list[str]:
+    """Returns the lines of the heat map, with a heading of two rows."""
     columns = [["", "ready replicas: lowest→after/before", *map(_workload, heat_map.rows)]]
     for index, column in enumerate(heat_map.columns):
-        action, name = column.heading
-        name = _shorten(
-            name.partition(".")[0] if column.is_node and name[:1].isalpha() else name,
-            _HEADING_WIDTH,
-        )
-        heading = [
-            _shorten(action, _HEADING_WIDTH),
-            f"{column.state.symbol} {name}" if column.state else name,
-        ]
-        columns.append(
-            [
-                *heading,
-                *(f"{r[index].state.symbol} {r[index].replicas}" for r in heat_map.rows.values()),
-            ]
-        )
+        cells = [row[index] for row in heat_map.rows.values()]
+        texts = [f"{cell.state.symbol} {cell.replicas}" for cell in cells]
+        columns.append(_heading(column) + texts)
 
-    padded = [[text.ljust(max(map(len, column))) for text in column] for column in columns]
+    padded = []
+    for texts in columns:
+        width = max(map(len, texts))
+        padded.append([text.ljust(width) for text in texts])
     return [printable("  ".join(row).rstrip()) for row in zip(*padded, strict=True)]
+
+
+def _heading(column: Column) -> list[str]:
+    action, name = column.heading
+    if (
+        column.is_node and name[:1].isalpha()
+    ):  # a host name loses its domain; an address stays whole
+        name = name.partition(".")[0]
+
+    name = _shorten(name, _HEADING_WIDTH)
+    if column.state:
+        name = f"{column.state.symbol} {name}"
+    return [_shorten(action, _HEADING_WIDTH), name]
 
 
 def _workload(subject: str) -> str:
