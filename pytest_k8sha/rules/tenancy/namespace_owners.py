@@ -71,7 +71,22 @@ class Evidence:
 
 @dataclass(frozen=True)
 class NamespaceManager:
-    """A controller that assigns namespaces to tenants."""
+    """A controller that assigns namespaces to tenants. This one records the tenant in a label::
+
+        from pytest_k8sha.rules.tenancy.namespace_owners import Owner
+
+        LABEL = "projects.example.com/project"
+
+        def owners(namespaces):
+            for metadata in namespaces:
+                project = metadata.get("labels", {}).get(LABEL)
+                if project:
+                    yield metadata["name"], Owner(project, f"project {project}", "Projects")
+
+        NamespaceManager(owners, controls_label=lambda key: key == LABEL)
+
+    ``k8sha tenants find`` and the reports then group namespaces as the controller does.
+    """
 
     owners: Callable[[Sequence[Mapping[str, Any]]], Iterable[tuple[str, Owner]]]
     """Takes the metadata of all namespaces, and returns the name and owner of each that it manages."""

@@ -30,7 +30,20 @@ class EngineRule:
 
 
 class AdmissionEngine(Protocol):
-    """An admission webhook that is configured with custom resources."""
+    """Reads the policies of an admission webhook that is configured with custom resources::
+
+        from pytest_k8sha.rules.tenancy.policy_engines import EngineRule
+
+        class Guardrails:
+            def is_policy(self, kind):
+                return kind.group == "guardrails.example.com"
+
+            def rules(self, policy, namespace):
+                selector = policy["spec"].get("selector", {})
+                yield EngineRule(policy["metadata"]["name"], [selector], namespace_selectors=[])
+
+    The checks then know by which labels a tenant could bypass a policy.
+    """
 
     def is_policy(self, kind: Kind) -> bool:
         """Returns whether objects of this kind are policies of the engine."""

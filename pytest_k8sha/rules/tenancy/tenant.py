@@ -22,8 +22,16 @@ if TYPE_CHECKING:
 
 
 class Persona:
-    """An identity of a tenant: a user with groups, a service account, or the user that ``connect`` logs in as.
+    """An identity of a tenant, with which a test sends requests or asks what the tenant may do.
 
+    A `Tenant` has one for each role::
+
+        def test_developers_cannot_list_the_pods_of_a_neighbour(tenant, neighbour):
+            with pytest.raises(ApiError) as error:
+                tenant.developer.resource("v1", "Pod").list(neighbour.namespace)
+            assert error.value.status == 403
+
+    It is a user with groups, a service account, or the user that ``connect`` logs in as.
     ``user`` and ``groups`` are what the authorizer sees, including the groups that the API server adds. If only the
     server knows them, they are requested once.
     """
@@ -58,12 +66,14 @@ class Persona:
 
     @cached_property
     def user(self) -> str:
+        """The user name that the authorizer sees."""
         if self.account:
             return f"system:serviceaccount:{self.namespace}:{self.account}"
         return self._user or str(self._seen["username"])
 
     @cached_property
     def groups(self) -> tuple[str, ...]:
+        """The groups that the authorizer sees."""
         if self.account:
             return (
                 "system:serviceaccounts",
@@ -114,13 +124,29 @@ class Persona:
         return self.cluster.user(self.user, self._own_groups)
 
     def resource(self, api_version: str, kind: str) -> Resource:
-        """The operations on one kind, as this persona."""
+        """Returns the operations on one kind, as this persona::
+
+            pods = tenant.viewer.resource("v1", "Pod").list(tenant.namespace)
+
+        A request that the persona may not send raises `ApiError`.
+        """
         return self.client.resource(api_version, kind)
 
     def request(self, verb: str, obj: Mapping[str, Any], **query: Any) -> Any:
-        """Sends one request with a Kubernetes verb (get, list, watch, create, update, patch, delete, deletecollection)
-        on an object, as this persona. A watch ends at its first event, or after one second. Raises `ApiError` and
-        `TransportError`."""
+        """Sends one request about an object, as this persona::
+
+            quota = {
+                "apiVersion": "v1",
+                "kind": "ResourceQuota",
+                "metadata": {"name": "more", "namespace": tenant.namespace},
+            }
+            with pytest.raises(ApiError):
+                tenant.admin.request("create", quota, dryRun="All")
+
+        ``verb`` is get, list, watch, create, update, patch, delete or deletecollection, and ``query`` has the
+        parameters of the URL. A list asks for one item, and a patch changes nothing. A watch ends at its first event,
+        or after one second. Raises `ApiError` and `TransportError`.
+        """
         meta = obj["metadata"]
         kind = self.client.discovery.find(obj["apiVersion"], obj["kind"])
         collection = kind.path(meta.get("namespace", ""))
@@ -156,8 +182,14 @@ class Persona:
         namespace: str = "",
         name: str = "",
     ) -> Object:
-        """Returns the body of a SubjectAccessReview with this persona's user **and** groups. If the identity came from
-        the server, its other attributes are included: the authorizers of GKE and EKS use ``extra``."""
+        """Returns the body of the SubjectAccessReview that `may` sends::
+
+            body = tenant.viewer.review("get", resource="secrets", namespace=tenant.namespace)
+            assert body["spec"]["user"] == tenant.viewer.user
+
+        It has this persona's user **and** groups. If the identity came from the server, its other attributes are
+        included: the authorizers of GKE and EKS use ``extra``.
+        """
         target = {"group": group, "resource": resource, "subresource": subresource, "name": name}
         attributes = {"verb": verb, "namespace": namespace, **target}
         identity = self._seen if self.has_kubeconfig else {}
@@ -182,8 +214,14 @@ class Persona:
         namespace: str = "",
         name: str = "",
     ) -> tuple[bool, str]:
-        """Returns the authorizers' decision and reason: ``RBAC: allowed by RoleBinding …``. Raises `Inconclusive` if an
-        authorizer failed: an error is never a denial."""
+        """Asks the authorizers whether this persona may send a request, without sending it::
+
+            allowed, reason = tenant.viewer.may("get", resource="secrets", namespace=tenant.namespace)
+            assert not allowed, reason
+
+        The reason is that of the server, such as ``RBAC: allowed by RoleBinding …``. Admission control is not asked.
+        Raises `Inconclusive` if an authorizer failed: an error is never a denial.
+        """
         body = self.review(
             verb,
             group=group,
@@ -206,7 +244,15 @@ class Persona:
 
 
 class Tenant:
-    """A tenant of one cluster. ``namespaces[0]`` is the default namespace for its objects."""
+    """A tenant of one cluster: its namespaces, and a `Persona` for each role of its users.
+
+    The fixtures ``tenant``, ``neighbour`` and ``tenants`` provide them::
+
+        def test_secrets_stay_with_their_tenant(tenant, neighbour):
+            for namespace in neighbour.namespaces:
+                allowed, reason = tenant.admin.may("get", resource="secrets", namespace=namespace)
+                assert not allowed, reason
+    """
 
     def __init__(
         self,
@@ -242,10 +288,17 @@ class Tenant:
 
     @property
     def namespace(self) -> str:
+        """The first of ``namespaces``, which is the default for the tenant's objects."""
         return self.namespaces[0]
 
     def persona(self, role: str) -> Persona:
-        """Raises `NotEvaluated` when the tenant has no persona in that role."""
+        """Returns the persona with a role, which can be any name that the tenant declares::
+
+            pods = tenant.persona("viewer").resource("v1", "Pod").list(tenant.namespace)
+
+        Raises `NotEvaluated` if the tenant has none. ``admin``, ``developer``, ``viewer`` and ``workload`` do the same
+        for the usual roles.
+        """
         try:
             return self.personas[role]
         except KeyError:
@@ -254,7 +307,14 @@ class Tenant:
             ) from None
 
     def accounts(self) -> list[Persona]:
-        """Every service account of its namespaces: a user who runs pods there may act as any of them."""
+        """Returns a persona for every service account of the tenant's namespaces::
+
+            for account in tenant.accounts():
+                allowed, reason = account.may("list", resource="nodes")
+                assert not allowed, reason
+
+        A user who runs pods in a namespace may act as any of its accounts.
+        """
         return [
             Persona(self.cluster, "service account", account=name_of(account), namespace=namespace)
             for namespace in self.namespaces
@@ -262,7 +322,14 @@ class Tenant:
         ]
 
     def people(self) -> list[Persona]:
-        """The personas, and the service accounts that are not personas."""
+        """Returns everybody who acts for the tenant: the personas, and then its other service accounts::
+
+            for persona in tenant.people():
+                allowed, reason = persona.may("list", resource="pods", namespace=neighbour.namespace)
+                assert not allowed, reason
+
+        The service accounts are read from the cluster.
+        """
         users = {persona.user for persona in self.personas.values()}
         return [
             *self.personas.values(),
@@ -309,17 +376,33 @@ class Tenant:
         return self.persona("workload")
 
     def create_secret(self, value: str, *, name: str = "") -> Object:
-        """Creates a Secret in the tenant's namespace, as the cluster's administrator."""
+        """Creates a Secret in the tenant's namespace, as the cluster's administrator::
+
+            secret = neighbour.create_secret("for the neighbour only")
+            with pytest.raises(ApiError):
+                tenant.admin.resource("v1", "Secret").get(secret["metadata"]["name"], neighbour.namespace)
+
+        ``value`` is stored under the key ``value``, and is masked in the run's records.
+        """
         self.cluster.run.secrets.add(value)
         body = {"metadata": {"name": name or nonce("secret")}, "stringData": {"value": value}}
         return self.cluster.resource("v1", "Secret").create(body, self.namespace)
 
 
 class TenancyModel(Protocol):
-    """Creates one type of tenant. Stateless: everything about a tenant is in its spec (``order``) and in the cluster.
+    """Creates one type of tenant. This ``conftest.py`` adds a model that makes three tenants from a template::
 
-    A spec first goes through `prepare`, which reads files and sends no request. `create` and `describe` receive the
-    result.
+        from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
+
+        class ThreeTeams(NamespaceModel):
+            name = "three-teams"
+            several = 3
+
+        def pytest_k8sha_tenancy_models(config):
+            return [ThreeTeams()]
+
+    A model is stateless: everything about a tenant is in its spec (``order``) and in the cluster. A spec first goes
+    through `prepare`, which reads files and sends no request. `create` and `describe` receive the result.
     """
 
     name: str

@@ -73,7 +73,22 @@ class Guest(Tenant):
 
 
 class GuestModel(ABC):
-    """See `pytest_k8sha.rules.tenancy.models.base.TenancyModel`. The template has the guest's objects on the host."""
+    """A `pytest_k8sha.extension.TenancyModel` for tenants that have their own API server, called guests.
+
+    The template has the guest's objects on the host. A subclass says how the guest's API server is reached::
+
+        from contextlib import nullcontext
+
+        from pytest_k8sha.rules.tenancy.guests.access import Access
+
+        class Hosted(GuestModel):
+            name = "hosted"
+            kind = ("hosted.example.com", "ControlPlane")
+
+            def access(self, guest):
+                secret = f"{guest.name}-kubeconfig"
+                return nullcontext(Access.from_secret(guest.cluster, guest.namespace, secret, "config"))
+    """
 
     name: str
     options: type[BaseModel] = GuestOptions

@@ -20,7 +20,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class PolicyEffect:
-    """The traffic that objects of one kind can affect. The defaults assume the worst."""
+    """The traffic that the policies of one kind of a `NetworkAddon` can affect. These can only deny ingress::
+
+        PolicyEffect(directions=("Ingress",), can_allow=False)
+
+    The defaults assume the worst. A narrower effect leaves fewer results inconclusive.
+    """
 
     directions: tuple[Direction, ...] | None = DIRECTIONS
     """None if the rules of each object determine them."""
@@ -42,7 +47,13 @@ EGRESS_FIREWALL = PolicyEffect(("Egress",), can_allow=False, external=True)
 
 @dataclass(frozen=True)
 class NetworkAddon:
-    """A network plugin or service mesh, with the policy kinds of its API group."""
+    """A network plugin or service mesh, with the policy kinds of its API group::
+
+        NetworkAddon("net.example.com", {"Firewall": PolicyEffect(can_allow=False)})
+
+    Without an ``enforcer``, these policies are not evaluated, and a connection that one of them could change is
+    reported as inconclusive.
+    """
 
     group: str
     kinds: Mapping[str, PolicyEffect]

@@ -71,7 +71,14 @@ def test_a_named_target_port_keeps_its_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rules", "expected"), [([], []), ([{"ports": [{"port": 1}]}], []), ([{}], [10080])]
+    ("rules", "expected"),
+    [
+        ([], []),
+        ([{"ports": [{"port": 1}]}], []),
+        ([{}], [10080]),
+        ([{}, {"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}], [10080]),
+        ([{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}], []),
+    ],
 )
 def test_a_call_that_is_blocked_today_is_not_opened(rules: list[Any], expected: list[int]) -> None:
     policy = manifest(
