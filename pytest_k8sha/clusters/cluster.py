@@ -52,10 +52,19 @@ namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
 class Cluster(ResilienceVerbs, SetupVerbs):
-    """A cluster of the fleet, used as its administrator; `user` and `service_account` give other identities.
+    """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
 
-    Everything is read on first use. With ``ends`` the cluster and its objects are deleted after the run, so the journal
-    holds only changes outside it.
+        def test_shop_starts(cluster):
+            cluster.apply("shop.yaml")
+            deployment = cluster.wait("deployment/shop")
+            assert deployment["status"]["availableReplicas"] >= 1
+
+    A method that takes a ``reference`` accepts TYPE/NAME, such as ``deployment/shop``, or an object that `apply`
+    returned. ``namespace`` defaults to the test's own namespace. `user` and `service_account` give other
+    identities.
+
+    Everything is read on first use. With ``ends`` the cluster and its objects are deleted after the run, so the
+    journal holds only changes outside it.
     """
 
     def __init__(
@@ -92,6 +101,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @property
     def name(self) -> str:
+        """The cluster's name in the fleet."""
         return self.state.name
 
     @property
@@ -109,11 +119,17 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @property
     def ref(self) -> ObjectRef:
+        """A reference to the cluster itself, for a finding that is about no single object."""
         return ObjectRef.for_name(self.name, "Cluster")
 
     @cached_property
     def client(self) -> Client:
-        """The administrator's client. Raises `UsageError` if the impact ceiling is raised without the matching uid."""
+        """The administrator's API client::
+
+            version = cluster.client.get("/version")["gitVersion"]
+
+        Raises `UsageError` if the impact ceiling is raised without the matching uid.
+        """
         context = kubeconfig.load(self.state.kubeconfig or None, self.state.context or None)
         client = Client(
             context.connector(self._private),
@@ -136,8 +152,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @cached_property
     def kubeconfig(self) -> Path:
-        """A kubeconfig of this cluster for other programs. If the cluster outlives the run or has a lower impact
-        ceiling, their requests pass through the guard like those of a test."""
+        """The path of a kubeconfig of this cluster, for other programs::
+
+            env = {**os.environ, "KUBECONFIG": str(cluster.kubeconfig)}
+            subprocess.run(["kubectl", "get", "nodes"], env=env, check=True)
+
+        If the cluster outlives the run or has a lower impact ceiling, their requests pass through the guard like
+        those of a test.
+        """
         if self.ceiling is Impact.DISRUPT and self.guard.journal is None:
             return Path(self.state.kubeconfig)
 
@@ -149,7 +171,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @cached_property
     def api_client(self) -> ApiClient:
-        """A client for the `kubernetes` package: ``CoreV1Api(cluster.api_client)``."""
+        """A client for the `kubernetes` package.
+
+        For example::
+
+        from kubernetes.client import CoreV1Api
+
+        nodes = CoreV1Api(cluster.api_client).list_node().items
+        """
         # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
         return foreign_requests.observed(
             kubeconfig.load(self.kubeconfig).connector(self._private)(), self.client
@@ -157,29 +186,60 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @cached_property
     def capabilities(self) -> Capabilities:
-        """The capabilities of the cluster, detected once."""
+        """The capabilities of the cluster, detected once.
+
+        For example::
+
+        if cluster.capabilities.missing(["zones>=2"]):
+            pytest.skip("needs two zones")
+        """
         capabilities = probe(self.client, self.provider.capabilities(self.state))
         self.guard.uid = capabilities.uid
         return capabilities
 
     @cached_property
     def snapshot(self) -> Snapshot:
-        """A cache for read-only checks, which lists each kind only once."""
+        """A cache for read-only checks, which lists each kind only once.
+
+        For example::
+
+        deployments = cluster.snapshot.list("apps/v1", "Deployment")
+        """
         return Snapshot(self.client)
 
     @property
     def kinds(self) -> list[Kind]:
-        """Every resource of the cluster, in the version that the server prefers."""
+        """Every resource of the cluster, in the version that the server prefers.
+
+        For example::
+
+        cluster_scoped = [kind.plural for kind in cluster.kinds if not kind.namespaced]
+        """
         return self.client.discovery.preferred
 
     def resource(self, api_version: str, kind: str) -> Resource:
+        """Returns the operations on one kind, such as ``get``, ``list``, ``create``, ``patch`` and ``delete``.
+
+        For example::
+
+        config_maps = cluster.resource("v1", "ConfigMap")
+        config_maps.create({"metadata": {"name": "flags"}}, cluster.namespace)
+        config_maps.patch("flags", {"data": {"sale": "on"}}, cluster.namespace)
+        """
         return self.client.resource(api_version, kind)
 
     @cached_property
     def faults(self) -> Faults:
-        """The faults that can be injected. If the cluster outlives the run, each is journalled before injection.
+        """The provider's faults on nodes and on the control plane. The caller undoes them::
 
-        Raises `NotEvaluated` if the provider injects none, or the impact ceiling is below *disrupt*.
+            cluster.faults.freeze("kube-scheduler")
+            try:
+                cluster.scale("deployment/shop", 3, timeout=0)
+            finally:
+                cluster.faults.heal()
+
+        If the cluster outlives the run, each fault is journalled before injection. Raises `NotEvaluated` if the
+        provider injects none, or the impact ceiling is below *disrupt*.
         """
         faults = self.provider.faults(self.state)
         if faults is None:
@@ -198,7 +258,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
     @cached_property
     def etcd(self) -> Etcd:
-        """The members of the cluster's etcd, each queried directly.
+        """The members of the cluster's etcd, each queried directly. Members count from 0::
+
+            assert cluster.etcd.healthy(0)
 
         Raises `NotEvaluated` if the provider cannot reach them.
         """
@@ -238,9 +300,16 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return JournalledStorage(self.name, storage, self.guard.journal)
 
     def user(self, name: str, groups: tuple[str, ...] = ()) -> Client:
-        """Returns a client with a real client certificate for the user, signed by the provider's CA if it has one, else
-        through a CertificateSigningRequest. Impersonates the user if the impact ceiling allows no certificate, or
-        if the cluster does not sign it."""
+        """Returns a client that acts as a user with these groups::
+
+            alice = cluster.user("alice", groups=("shop-team",))
+            with expect_denied():
+                alice.resource("v1", "Secret").list("kube-system")
+
+        It has a real client certificate, signed by the provider's CA if it has one, else through a
+        CertificateSigningRequest. It impersonates the user if the impact ceiling allows no certificate, or if the
+        cluster does not sign it.
+        """
         issuer: Issuer | None = self.provider.issuer(self.state)
         if issuer is not None:
             certificate, key = issuer.issue(name, groups)
@@ -260,8 +329,15 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return self.client.impersonate(name, (*groups, "system:authenticated"))
 
     def service_account(self, name: str, namespace: str) -> Client:
-        """Returns a client with a real token of the service account, valid for one hour. Impersonates the service
-        account if the impact ceiling is below *exercise*."""
+        """Returns a client that acts as a service account::
+
+            pod_identity = cluster.service_account("default", cluster.namespace)
+            with expect_denied():
+                pod_identity.resource("v1", "Secret").list(cluster.namespace)
+
+        It has a real token, valid for one hour. It impersonates the service account if the impact ceiling is below
+        *exercise*.
+        """
         username = f"system:serviceaccount:{namespace}:{name}"
         if self.ceiling < Impact.EXERCISE:
             groups = (
@@ -288,8 +364,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return NodeImages(self.provider, self.state, self.ceiling)
 
     def load_image(self, image: str, build: str | Path | None = None) -> None:
-        """Copies an image from the local container engine to the nodes. With ``build`` it is first built from the
-        Dockerfile in that folder. Images that a manifest names are copied automatically when it is applied."""
+        """Copies an image from the local container engine to the nodes::
+
+            cluster.load_image("shop:test", build="shop")
+
+        With ``build`` it is first built from the Dockerfile in that folder. Images that a manifest names are copied
+        automatically when it is applied.
+        """
         self.node_images.load(image, Path(build) if build else None)
 
     def apply(
@@ -300,16 +381,20 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         images: Mapping[str, str] | None = None,
         **values: Any,
     ) -> list[Object]:
-        """Applies dictionaries, files, folders, kustomizations and Helm charts with server-side apply. Each object is
-        labelled and journalled. Dictionaries are applied in the given order. Paths are relative to the calling file, or
-        to the working directory. An object without a namespace gets ``namespace``, else the test's, else ``default``.
+        """Applies dictionaries, files, folders, kustomizations and Helm charts, and returns the objects::
 
-        ``images`` overrides container images; ``values`` fill ``${name}`` in files, and are the values of a chart. An
-        image that the manifests name and the local engine has is copied to the nodes first. Before it applies a custom
-        resource, it waits until a CustomResourceDefinition among the objects is served.
+            objects = cluster.apply("shop.yaml", images={"shop": "shop:test"})
 
-        Raises `FileProblems` before anything is sent, `ApiError` for the first rejected object, and `WaitTimeout` if a
-        new kind is not served in time.
+        It uses server-side apply, and each object is labelled and journalled. Dictionaries are applied in the given
+        order. Paths are relative to the calling file, or to the working directory. An object without a namespace
+        gets ``namespace``, else the test's, else ``default``.
+
+        ``images`` overrides container images; ``values`` fill ``${name}`` in files, and are the values of a chart.
+        An image that the manifests name and the local engine has is copied to the nodes first. Before it applies a
+        custom resource, it waits until a CustomResourceDefinition among the objects is served.
+
+        Raises `FileProblems` before anything is sent, `ApiError` for the first rejected object, and `WaitTimeout`
+        if a new kind is not served in time.
         """
         caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
         release_namespace = partial(self._default_namespace, namespace)
@@ -359,8 +444,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return []
 
     def await_kinds(self, definitions: Iterable[Mapping[str, Any]], timeout: float = 60.0) -> None:
-        """Waits until the kinds of these CustomResourceDefinitions are served, which can take a moment. ``timeout`` is
-        in seconds. Raises `WaitTimeout`."""
+        """Waits until the kinds of these CustomResourceDefinitions are served, which can take a moment::
+
+            definitions = cluster.apply("crd.yaml")
+            cluster.await_kinds(definitions)
+
+        ``timeout`` is in seconds. Raises `WaitTimeout`.
+        """
         new_kinds = {
             (definition["spec"]["group"], definition["spec"]["names"]["kind"])
             for definition in definitions
@@ -375,8 +465,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def create_namespace(
         self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None
     ) -> str:
-        """Creates a namespace for the run and returns its name. Waits until its default service account exists, so that
-        pods can be created."""
+        """Creates a namespace for the run, waits until pods can be created in it, and returns its name::
+
+            staging = cluster.create_namespace("staging", labels={"team": "shop"})
+            cluster.apply("shop.yaml", staging)
+
+        The name is ``prefix`` with a random suffix.
+        """
         name = nonce(prefix)
         body = {"metadata": {"name": name, "labels": dict(labels or {})}}
         self.resource("v1", "Namespace").create(body)
@@ -384,7 +479,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         return name
 
     def announce_namespaces(self, names: Iterable[str]) -> None:
-        """Journals namespaces that a controller is about to create for this run."""
+        """Journals namespaces that a controller is about to create for this run, so that they are cleaned up::
+
+            name = nonce("team")
+            cluster.announce_namespaces([name])
+
+        Call `claim_namespace` once each of them exists.
+        """
         if self.guard.journal:
             paths = [
                 {"path": f"/api/v1/namespaces/{name}", "kind": "Namespace", "generate": ""}
@@ -394,13 +495,28 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             self.guard.journal.intents("object", [{**shared, **entry} for entry in paths])
 
     def claim_namespace(self, name: str) -> None:
-        """Labels a namespace that was created for this run, so that all its processes treat it as their own."""
+        """Labels a namespace that was created for this run, so that all its processes treat it as their own.
+
+        For example::
+
+        name = nonce("team")
+        cluster.announce_namespaces([name])
+        cluster.kubectl("create", "namespace", name)  # or a controller creates it
+        cluster.claim_namespace(name)
+        """
         self.guard.claim(name)
         self.resource("v1", "Namespace").patch(name, {"metadata": {"labels": self.run.labels}})
 
     def await_namespace(self, name: str) -> None:
-        """Waits until pods can run in the namespace: the controller manager has created the default service account,
-        and the ConfigMap that is mounted with every token."""
+        """Waits until pods can run in a new namespace::
+
+            name = nonce("team")
+            cluster.kubectl("create", "namespace", name)
+            cluster.await_namespace(name)
+
+        By then the controller manager has created the default service account, and the ConfigMap that is mounted
+        with every token.
+        """
         for kind, default in (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")):
             read = partial(self.resource("v1", kind).get, default, name)
             eventually(
@@ -408,9 +524,13 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             )
 
     def delete_namespace(self, name: str, *, wait: bool = True) -> None:
-        """Deletes a namespace of the run. Raises `EnvironmentFailure` with the remaining resources if it is stuck.
+        """Deletes a namespace of the run, and by default waits until it is gone::
 
-        Refuses a namespace that the run did not create, whatever the ceiling.
+            name = cluster.create_namespace()
+            cluster.delete_namespace(name)
+
+        Raises `EnvironmentFailure` with the remaining resources if it is stuck. Refuses a namespace that the run
+        did not create, whatever the ceiling.
         """
         if not self.guard.owns(name):
             raise UsageError(
@@ -435,7 +555,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             raise EnvironmentFailure(problem, remedy=remedy) from error
 
     def remains(self, namespace: str) -> str:
-        """Returns what blocks the deletion of a namespace, from its status conditions."""
+        """Returns what blocks the deletion of a namespace, from its status conditions.
+
+        For example::
+
+        name = cluster.create_namespace()
+        cluster.delete_namespace(name, wait=False)
+        print(cluster.remains(name))
+        """
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
         conditions = namespace_object.get("status", {}).get("conditions") or []
         messages = [c.get("message", "") for c in conditions if c.get("status") == "True"]

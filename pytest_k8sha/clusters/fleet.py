@@ -19,7 +19,11 @@ if TYPE_CHECKING:
 
 
 class Fleet(Mapping[str, Cluster]):
-    """``fleet["east"]`` is a `Cluster`. `open` reads it from the files of `pytest_k8sha.clusters.provisioner.provide`.
+    """The clusters of a run, as a mapping from name to `Cluster`. Tests get it from the fixture `fleet`::
+
+        def test_same_version(fleet):
+            versions = {cluster.capabilities.version for cluster in fleet.values()}
+            assert len(versions) == 1
 
     ``broken`` holds the clusters that did not start, with the reason. Looking one up raises `Inconclusive`.
     """
@@ -36,7 +40,7 @@ class Fleet(Mapping[str, Cluster]):
 
     @classmethod
     def open(cls, folder: RunFolder, registry: Registry) -> Fleet:
-        """Opens the fleet of a run. Any process of the run may call this."""
+        """Opens the fleet that the provisioner wrote to a run's folder. Any process of the run may call this."""
         clusters = {}
         broken = {}
         orders = {}

@@ -100,9 +100,12 @@ class RunningTest(Protocol):
 
 
 class ResilienceVerbs(Verbs):
-    """Checks, traffic and faults first wait for the workloads that the test has applied. A fault needs its own workload
-    to be ready, and returns after it is undone and the workload is ready again. It needs the impact ceiling
-    *disrupt*, and raises `Inconclusive` if its effect was not measured."""
+    """The methods of `Cluster` that send traffic, inject faults and run checks.
+
+    They first wait for the workloads that the test has applied. A fault needs its own workload to be ready, and
+    returns after it is undone and the workload is ready again. It needs the impact ceiling *disrupt*, and raises
+    `Inconclusive` if its effect was not measured.
+    """
 
     running_test: RunningTest | None = None
     await_applied: Callable[[], str] = staticmethod(lambda: "")
@@ -132,11 +135,17 @@ class ResilienceVerbs(Verbs):
         standby: Self | None = None,
         tunnel: bool = False,
     ) -> AbstractContextManager[Users]:
-        """``with cluster.traffic("service/shop") as users:`` - sends ``rate`` requests per second to a Service, a URL
-        or a `pytest_k8sha.Target`, from before the block until the pods that it replaced have terminated.
+        """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
+        results::
 
-        With ``standby``, a request that this cluster does not answer goes to the same Service there. Raises
-        `Inconclusive` if requests fail before the block, or were not sent continuously.
+            with cluster.traffic("service/shop") as users:
+                cluster.restart("deployment/shop")
+            assert users.failed == 0
+
+        The requests start before the block, and last until the pods that it replaced have terminated. With
+        ``standby``, a request that this cluster does not answer goes to the same Service there.
+
+        Raises `Inconclusive` if requests fail before the block, or were not sent continuously.
         """
         spec = TrafficSpec(
             target,
@@ -155,29 +164,58 @@ class ResilienceVerbs(Verbs):
         return self._test().traffic(spec)
 
     def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
-        """Sends SIGKILL to a container of one pod, by default the first; if the provider cannot, deletes the pod
-        without a grace period. Returns the pod's name."""
+        """Sends SIGKILL to a container of one pod of a workload, and returns the pod's name::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.kill("deployment/shop")
+            assert users.downtime < 5
+
+        ``container`` defaults to the first. If the provider cannot kill a container, the pod is deleted without a
+        grace period.
+        """
         with self._test().faults("kill") as faults:
             return faults.kill(self._ready(reference, namespace), container)
 
     def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
-        """Drains the worker with most of the workload's pods, and returns its name."""
+        """Drains the worker with most of the workload's pods, and returns its name.
+
+        For example::
+
+        node = cluster.drain("deployment/shop")
+        """
         with self._test().faults("drain") as faults:
             return faults.drain(self._ready(reference, namespace), timeout)
 
     def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
-        """Stops the worker with most of the workload's pods until ``seconds`` after the cluster has noticed it, and
-        returns its name."""
+        """Stops the worker with most of the workload's pods, and returns its name::
+
+            node = cluster.lose_node("deployment/shop", seconds=5)
+
+        The node stays down until ``seconds`` after the cluster has noticed it.
+        """
         with self._test().faults("lose_node") as faults:
             return faults.lose_nodes(self._ready(reference, namespace), "node", seconds)
 
     def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
-        """Like `lose_node`, but for all nodes of a zone."""
+        """Stops all nodes of a zone, as `lose_node` stops one.
+
+        For example::
+
+        cluster.lose_zone("deployment/shop", seconds=5)
+        """
         with self._test().faults("lose_zone") as faults:
             return faults.lose_nodes(self._ready(reference, namespace), "zone", seconds)
 
     def lose_cluster(self, *, seconds: float = 5.0) -> None:
-        """Freezes every process of a kind cluster for ``seconds``."""
+        """Freezes every process of a kind cluster for ``seconds``.
+
+        For example::
+
+        cluster = fleet["east"]
+        with cluster.traffic("service/shop", standby=fleet["west"]) as users:
+            cluster.lose_cluster(seconds=5)
+        assert users.answered_by["west"] > 0
+        """
         with self._test().faults("lose_cluster") as faults:
             self.await_applied()
             faults.lose_cluster(seconds)
@@ -191,8 +229,14 @@ class ResilienceVerbs(Verbs):
         limit: str = "",
         seconds: float = 10.0,
     ) -> float:
-        """On each node of the workload, a pod in another namespace requests ``cpu`` and uses all the CPU that it gets,
-        up to ``limit``. Returns the lowest CPU usage among these pods."""
+        """Runs a noisy neighbour on each node of a workload, and returns the lowest CPU usage among them::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.flood("deployment/shop", limit="400m", seconds=2)
+            assert users.latency(0.99) < 0.5
+
+        Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
+        """
         self.require_real_pods("flood")
         resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
         with self._test().faults("flood") as faults:
@@ -201,26 +245,47 @@ class ResilienceVerbs(Verbs):
     def break_calls(
         self, fault: str, *further: str, namespace: str = ""
     ) -> AbstractContextManager[None]:
-        """``with cluster.break_calls("api -> db hang"):`` - during the block, the calls from one workload to one
-        Service or outside address get the fault ``refuse``, ``hang``, ``delay 2s`` or ``status 503``.
+        """Breaks the calls from one workload to one Service or outside address during the block::
 
-        Raises `Inconclusive` if a fault affected no call.
+            with cluster.traffic("service/shop") as users:
+                with cluster.break_calls("shop -> recommendations hang"):
+                    time.sleep(5)
+            assert users.failed == 0
+
+        The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. Raises `Inconclusive` if a fault affected
+        no call.
         """
         return self._test().break_calls((fault, *further), namespace)
 
     def observe_calls(self, namespace: str = "") -> AbstractContextManager[set[str]]:
-        """``with cluster.observe_calls() as calls:`` - adds the TCP connections of the test's workloads to the
-        dependency map. After the block, ``calls`` has an entry such as ``"api -> db"`` for each dependency."""
+        """Records the TCP connections of the test's workloads, and adds them to the dependency map::
+
+            with cluster.observe_calls() as calls, cluster.forward("service/api") as url:
+                urllib.request.urlopen(url)
+            assert "api -> db" in calls
+
+        After the block, ``calls`` has an entry for each dependency.
+        """
         return self._test().observe_calls(namespace)
 
     def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
-        """``cluster.check("AVL-PDB-001")`` - runs checks of the suites. Workload checks evaluate the namespaces of this
-        test. Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*."""
+        """Runs checks of the suites. Workload checks evaluate the namespaces of this test::
+
+            cluster.apply("shop.yaml")
+            cluster.check("AVL-PDB-001")
+
+        Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*.
+        """
         self._test().check((check_id, *further_ids), namespace)
 
     def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
-        """``cluster.check_databases("shop")`` - runs every database trial on the databases of a namespace, by default
-        those of this test. ``without`` names the checks to leave out. Raises the errors of `check`."""
+        """Runs every database check, with its experiment, on the databases of a namespace::
+
+            cluster.check_databases("shop", without=["AVL-DBS-011"])
+
+        By default it takes the databases of this test. ``without`` names the checks to leave out. Raises the errors
+        of `check`.
+        """
         unknown = sorted(set(without) - set(DATABASE_CHECKS))
         if unknown:
             raise UsageError(

@@ -26,6 +26,8 @@ DEADLINE = 1800.0
 
 
 class SetupVerbs(Verbs):
+    """The methods of `Cluster` that prepare it for tests."""
+
     state: ClusterState
     provider: Provider
 
@@ -37,10 +39,16 @@ class SetupVerbs(Verbs):
         def create_namespace(self, prefix: str = ...) -> str: ...
 
     def once(self, name: str, setup: Callable[[], T]) -> T:
-        """Calls ``setup`` once per run on this cluster, and passes its result to all xdist workers as JSON. Inside it,
-        the default namespace lasts until the run ends.
+        """Calls ``setup`` once per run on this cluster, and returns its result in every xdist worker::
 
-        If ``setup`` failed, later calls raise `Inconclusive`.
+            def install():
+                cluster.apply("shop.yaml")
+                return cluster.namespace
+
+            shop_namespace = cluster.once("shop", install)
+
+        The result is passed as JSON. Inside ``setup``, the default namespace lasts until the run ends. If ``setup``
+        failed, later calls raise `Inconclusive`.
         """
         path = self.private / f"once-{self.name}-{sha256(name.encode()).hexdigest()[:16]}.json"
         try:
@@ -78,7 +86,13 @@ class SetupVerbs(Verbs):
             ) from None
 
     def certificate(self, secret: str, host: str, *further_hosts: str, namespace: str = "") -> Path:
-        """Applies a TLS Secret for these host names, and returns the file of the run's own CA, which signed it."""
+        """Applies a TLS Secret for these host names, and returns the file of the run's own CA, which signed it.
+
+        For example::
+
+        ca = cluster.certificate("shop-tls", "shop.test")
+        trusting = ssl.create_default_context(cafile=ca)
+        """
         from pytest_k8sha.clusters.providers.local import certs
 
         with FileLock(self.private / "test-ca.lock", timeout=DEADLINE):
@@ -99,7 +113,13 @@ class SetupVerbs(Verbs):
         return self.private / "test-ca.crt"
 
     def connect(self, other: Self) -> None:
-        """Lets the pods of two kind clusters reach each other by their addresses, until a node restarts."""
+        """Lets the pods of two kind clusters reach each other by their addresses, until a node restarts.
+
+        For example::
+
+        cluster = fleet["east"]
+        cluster.connect(fleet["west"])
+        """
         supported = isinstance(self.provider, SupportsConnect)
         for cluster in (self, other):
             if (

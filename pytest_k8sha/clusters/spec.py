@@ -107,10 +107,21 @@ class PersonaOrder(BaseModel):
 
 
 class TenantOrder(BaseModel):
-    """A tenant of one model: created from a template folder, or an existing one. Keys that are not listed here belong
-    to the model."""
+    """The description of one tenant, as in a fleet file. It is created from a template folder, or exists already::
 
-    model_config = ConfigDict(extra="allow")
+        order = TenantOrder(model="namespace", name="shop", template=Path("tenants/standard"))
+
+    Keys that are not listed here belong to the tenancy model.
+    """
+
+    # Editors show the schema's description beside YAML, where the example above would not fit.
+    model_config = ConfigDict(
+        extra="allow",
+        json_schema_extra={
+            "description": "A tenant of one model: created from a template folder, or an existing one. Keys that "
+            "are not listed here belong\nto the model."
+        },
+    )
 
     model: str = Field(
         "namespace", description="namespace, tenant-crd, existing, or a model that a plugin adds"

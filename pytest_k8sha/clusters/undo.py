@@ -58,9 +58,14 @@ class OutOfClusterUndo:
 
 @dataclass(frozen=True)
 class UndoHandler:
-    """Undoes one type of fault that API requests alone cannot undo.
+    """Undoes one type of fault that API requests alone cannot undo::
 
-    ``name`` matches ``way["of"]`` in the call to `begin`. Journals store it, so it must never change.
+        def delete_marker(cluster, way):
+            Path(way["file"]).unlink(missing_ok=True)
+
+        handler = UndoHandler("acme-marker", delete_marker)
+
+    ``name`` matches ``way["of"]`` in the call to `begin_fault`. Journals store it, so it must never change.
     ``handler`` is called with the cluster and that ``way``, and must be idempotent.
     """
 

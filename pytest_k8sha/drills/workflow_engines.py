@@ -16,7 +16,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class WorkflowStatus:
-    """``succeeded`` is None until the run has ended. ``message`` is its progress, or why it failed."""
+    """The state of one run of a workflow::
+
+        running = WorkflowStatus(succeeded=None, message="step 2 of 3")
+        failed = WorkflowStatus(succeeded=False, message="the standby refused the promotion")
+
+    ``succeeded`` is None until the run has ended. ``message`` is its progress, or why it failed.
+    """
 
     succeeded: bool | None
     message: str
@@ -24,8 +30,23 @@ class WorkflowStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class WorkflowEngine:
-    """How to start a workflow, and how to read its result. A *definition* is an object of one of the ``kinds``, from a
-    file or from the cluster. Deleting a run must stop it."""
+    """Tells a drill how to start a workflow, and how to read its result::
+
+        def new_run(runbook, parameters):
+            spec = {**runbook["spec"], "arguments": dict(parameters)}
+            return {"apiVersion": "acme.example/v1", "kind": "Run", "metadata": {}, "spec": spec}
+
+        engine = WorkflowEngine(
+            api_group="acme.example",
+            kinds=("Runbook",),
+            parameters=lambda runbook, cluster: runbook["spec"]["parameters"],
+            new_run=new_run,
+            status=lambda run: WorkflowStatus(value_at(run, "status.succeeded"), ""),
+        )
+
+    A *definition* is an object of one of the ``kinds``, from a file or from the cluster. Deleting a run must stop
+    it.
+    """
 
     api_group: str
     kinds: tuple[str, ...]

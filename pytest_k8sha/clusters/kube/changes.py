@@ -17,10 +17,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class PackageFormat:
-    """A format of packaged manifests, such as Helm charts. ``matches`` returns whether a file or folder has it.
+    """A format of packaged manifests, such as Helm charts::
 
-    ``render(path, namespace, values, client=, applied_with=)`` returns the objects that an installation creates.
-    ``client`` is None without a cluster. ``applied_with``, which is optional, holds the objects of the other sources.
+        def render(path, namespace, values, **_):
+            return json.loads(path.read_text())
+
+        bundles = PackageFormat(matches=lambda path: path.suffix == ".bundle", render=render)
+
+    ``matches`` returns whether a file or folder has the format. ``render(path, namespace, values, client=,
+    applied_with=)`` returns the objects that an installation creates. ``client`` is None without a cluster.
+    ``applied_with``, which is optional, holds the objects of the other sources.
     """
 
     matches: Callable[[Path], bool]
@@ -29,10 +35,16 @@ class PackageFormat:
 
 @dataclass(frozen=True)
 class DeploymentTool:
-    """A tool that applies objects from a source, such as a chart or a repository.
+    """A tool that applies objects from a source, such as a chart or a repository::
 
-    ``source_of`` names the source of an object, and returns an empty string for an object that the tool did not apply.
-    A tool that ``reconciles`` continuously takes precedence, because it often runs one that does not.
+        def source_of(obj):
+            repository = annotations_of(obj).get("acme.example/repository")
+            return f"the repository {repository}" if repository else ""
+
+        acme_deploy = DeploymentTool(source_of, reconciles=True)
+
+    ``source_of`` names the source of an object, and returns an empty string for an object that the tool did not
+    apply. A tool that ``reconciles`` continuously takes precedence, because it often runs one that does not.
     """
 
     source_of: Callable[[Mapping[str, Any]], str]

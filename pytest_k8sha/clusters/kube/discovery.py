@@ -47,8 +47,14 @@ class Requests(Protocol):
 
 @dataclass(frozen=True)
 class Kind:
-    """One kind in one version. ``subresources`` maps a name such as ``status`` to its verbs; ``short`` are its further
-    names, such as ``deploy``."""
+    """One kind in one API version, as the server's discovery describes it::
+
+        kind = cluster.resource("apps/v1", "Deployment").kind
+        assert kind.qualified == "deployments.apps"
+        assert "patch" in kind.subresources["scale"]
+
+    ``subresources`` maps a name such as ``status`` to its verbs; ``short`` has its short names, such as ``deploy``.
+    """
 
     group: str
     version: str

@@ -57,15 +57,17 @@ def condition(obj: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 
 
 def is_ready(pod: Mapping[str, Any]) -> bool:
-    """Whether a pod's Ready condition is True. A terminating pod can still be ready: see `is_serving`."""
+    """Whether the Ready condition of a pod or a node is True. A terminating pod can still be ready."""
     return condition(pod, "Ready").get("status") == "True"
 
 
 def is_serving(pod: Mapping[str, Any]) -> bool:
+    """Whether a pod is ready and not being deleted."""
     return is_ready(pod) and not is_being_deleted(pod)
 
 
 def is_terminated(pod: Mapping[str, Any]) -> bool:
+    """Whether a pod is in a terminal phase."""
     return (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}
 
 
@@ -86,6 +88,7 @@ def container_states(pod: Mapping[str, Any], state: str) -> list[dict[str, Any]]
 
 
 def has_started(pod: Mapping[str, Any]) -> bool:
+    """Whether a container of the pod is running or has terminated."""
     return bool(container_states(pod, "running") or container_states(pod, "terminated"))
 
 
@@ -96,4 +99,5 @@ def waiting_reason(pod: Mapping[str, Any]) -> str:
 
 
 def restart_count(pod: Mapping[str, Any]) -> int:
+    """Returns the total number of restarts of a pod's containers."""
     return sum(status.get("restartCount", 0) for status in container_statuses(pod))

@@ -263,9 +263,13 @@ class Issuer(Protocol):
 
 
 class Provider(Protocol):
-    """Creates clusters of one type. Stateless: everything known about a cluster is in its `ClusterState`.
+    """Creates and deletes clusters of one type. Each cluster knows its provider::
 
-    The inherited defaults offer no logs, faults, issuer or etcd, as with most providers.
+        assert cluster.provider.alive(cluster.state)
+        log_files = cluster.provider.logs(cluster.state)
+
+    A provider is stateless: everything known about a cluster is in its `ClusterState`. The inherited defaults offer
+    no logs, faults, issuer or etcd, as with most providers.
     """
 
     name: str

@@ -47,8 +47,11 @@ class _Capabilities(Protocol):
 
 
 class Verbs:
-    """Each verb takes TYPE/NAME, such as ``deployment/shop``, or an object that `apply` returned. ``namespace``
-    defaults to the test's namespace. Verbs raise the client's errors, and a failed wait reports what blocks it."""
+    """The methods of `Cluster` that kubectl also has.
+
+    Each takes TYPE/NAME, such as ``deployment/shop``, or an object that `apply` returned. ``namespace`` defaults to
+    the test's namespace. They raise the client's errors, and a failed wait reports what blocks it.
+    """
 
     ceiling: Impact
     guard: Guard
@@ -102,7 +105,12 @@ class Verbs:
         return target
 
     def require_real_pods(self, verb: str) -> None:
-        """Raises `NodesSimulated` where no pod runs."""
+        """Raises `NodesSimulated` if no pod runs on this cluster. ``verb`` names the caller in the message.
+
+        For example::
+
+        cluster.require_real_pods("load_test")
+        """
         if self.capabilities.missing(["nodes:real"]):
             problem = (
                 f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated"
@@ -116,8 +124,13 @@ class Verbs:
         stdin: bytes | None = None,
         timeout: float = 60.0,
     ) -> Any:
-        """Runs `kubectl` with a command line or with separate arguments: ``cluster.kubectl("get pods -l app=shop")``.
-        Returns dictionaries if the command can print JSON, otherwise text."""
+        """Runs `kubectl` with a command line or with separate arguments::
+
+            pods = cluster.kubectl("get pods -l app=shop")["items"]
+            text = cluster.kubectl("describe", "deployment/shop")
+
+        Returns dictionaries if the command can print JSON, otherwise text.
+        """
         verb = kubectl.split(arguments)[:1]
         if (
             verb
@@ -140,11 +153,21 @@ class Verbs:
         )
 
     def get(self, reference: Reference, namespace: str = "") -> Object:
-        """Returns the current state of the object."""
+        """Returns the current state of an object.
+
+        For example::
+
+        replicas = cluster.get("deployment/shop")["spec"]["replicas"]
+        """
         return self._target(reference, namespace).get()
 
     def delete(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
-        """Deletes an object, and waits until it is gone. With ``timeout=0`` it does not wait."""
+        """Deletes an object, and waits until it is gone::
+
+            cluster.delete("deployment/shop")
+
+        With ``timeout=0`` it does not wait.
+        """
         target = self._target(reference, namespace)
         target.resource.delete(target.name, target.namespace)
         if timeout:
@@ -158,14 +181,18 @@ class Verbs:
         *,
         timeout: float = START,
     ) -> Object:
-        """Waits for an object, which need not exist yet, and returns it.
+        """Waits for an object, which need not exist yet, and returns it::
 
-        By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition`` may
-        be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``, ``delete``)
-        or a function of the object.
+            cluster.wait("deployment/shop")
+            cluster.wait("deployment/shop", "Available", timeout=30)
+            cluster.wait("deployment/shop", lambda shop: shop["status"]["readyReplicas"] >= 1)
 
-        Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or else
-        `WaitTimeout`. Both report what blocks the object.
+        By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition``
+        may be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``,
+        ``delete``) or a function of the object.
+
+        Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or
+        else `WaitTimeout`. Both report what blocks the object.
         """
         target = self._target(reference, namespace)
         return self._wait(target, conditions.parse(condition), timeout) or {}
@@ -180,8 +207,13 @@ class Verbs:
         stdin: bytes = b"",
         timeout: float = 30.0,
     ) -> Executed:
-        """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``. A string is split
-        using shell syntax, but no shell runs."""
+        """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``::
+
+            result = cluster.execute("deployment/shop", "cat /etc/hostname")
+            assert result.code == 0, result.stderr
+
+        A string is split using shell syntax, but no shell runs.
+        """
         self.require_real_pods("execute")
         pod = self._running(self._target(reference, namespace))
         argv = shlex.split(command) if isinstance(command, str) else command
@@ -206,8 +238,13 @@ class Verbs:
         tail: int | None = None,
         since: float | None = None,
     ) -> str:
-        """Returns the container logs of an object's pods, pod by pod, limited to the last ``tail`` lines and the last
-        ``since`` seconds. ``previous`` selects the logs from before the last restart."""
+        """Returns the container logs of an object's pods, pod by pod::
+
+            assert "Traceback" not in cluster.logs("deployment/shop", tail=100)
+
+        ``tail`` limits them to the last lines, and ``since`` to the last seconds. ``previous`` selects the logs
+        from before the last restart.
+        """
         self.require_real_pods("logs")
         obj = self._target(reference, namespace).get()
         query = {
@@ -222,7 +259,12 @@ class Verbs:
         )
 
     def events(self, reference: Reference | None = None, namespace: str = "") -> list[Object]:
-        """Returns the events of a namespace or of one object, oldest first."""
+        """Returns the events of a namespace or of one object, oldest first.
+
+        For example::
+
+        reasons = [event["reason"] for event in cluster.events("deployment/shop")]
+        """
         if reference is None:
             where = namespace or self.namespace
             name = ""
@@ -248,10 +290,13 @@ class Verbs:
         scheme: str = "http",
         timeout: float = START,
     ) -> AbstractContextManager[str]:
-        """Forwards a local port to a pod and yields its URL: ``with cluster.forward("service/shop", 80) as url:``.
+        """Forwards a local port to a pod, and yields its URL::
 
-        Waits for a running pod. When that pod is replaced, new connections go to another. A Service port is mapped to
-        its target port. ``port`` defaults to the first declared port.
+            with cluster.forward("service/shop", 80) as url:
+                assert urllib.request.urlopen(url).status == 200
+
+        Waits for a running pod. When that pod is replaced, new connections go to another. A Service port is mapped
+        to its target port. ``port`` defaults to the first declared port.
         """
         self.require_real_pods("forward")
         target = self._target(reference, namespace)
@@ -261,7 +306,10 @@ class Verbs:
     def proxy(
         self, reference: Reference, namespace: str = "", *, timeout: float = START
     ) -> AbstractContextManager[str]:
-        """Yields the URL of an HTTP proxy to a Service: ``with cluster.proxy("service/traefik") as proxy:``.
+        """Yields the URL of an HTTP proxy to a Service::
+
+            with cluster.proxy("service/traefik", namespace="ingress") as proxy:
+                response = urllib3.ProxyManager(proxy).request("GET", "http://shop.test/")
 
         The proxy routes every host name to the Service, at the port of the requested URL, so a client can reach an
         Ingress by its real host name.
@@ -287,7 +335,12 @@ class Verbs:
     def scale(
         self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START
     ) -> None:
-        """Sets the number of replicas and waits until all are ready. With ``timeout=0`` it does not wait."""
+        """Sets the number of replicas, and waits until all are ready::
+
+            cluster.scale("deployment/shop", 3)
+
+        With ``timeout=0`` it does not wait.
+        """
         target = self._target(reference, namespace)
         patch = {"spec": {"replicas": replicas}}
         target.resource.patch(target.name, patch, target.namespace, subresource="scale")
@@ -295,8 +348,12 @@ class Verbs:
             self._wait(target, conditions.parse(""), timeout)
 
     def restart(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> None:
-        """Replaces the pods of a workload as `kubectl rollout restart` does, and waits until that is complete. With
-        ``timeout=0`` it does not wait."""
+        """Replaces the pods of a workload as `kubectl rollout restart` does, and waits until that is complete::
+
+            cluster.restart("deployment/shop")
+
+        With ``timeout=0`` it does not wait.
+        """
         target = self._target(reference, namespace)
         template = {"metadata": {"annotations": {RESTARTED: clock.wall().isoformat()}}}
         target.resource.patch(target.name, {"spec": {"template": template}}, target.namespace)
