@@ -184,7 +184,9 @@ NAMES = {
     "clusters.identity": {"SameCluster": "DuplicateCluster", "twins": "duplicates"},
     "clusters.provisioner": {"Keeper": "ClusterProvisioner"},
     "clusters.recover": {
-        "MadeAnew": "ClusterRecreated",
+        "ClusterRecreated": "clusters.run_recovery:ClusterRecreated",
+        "MadeAnew": "clusters.run_recovery:ClusterRecreated",
+        "WORKER_GRACE": "clusters.run_recovery:WORKER_GRACE",
         "UNFINISHED_GRACE": "clusters.runs:UNFINISHED_GRACE",
     },
     "clusters.undo": {"Apart": "OutOfClusterUndo"},

@@ -303,8 +303,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         """Returns a client that acts as a user with these groups::
 
             alice = cluster.user("alice", groups=("shop-team",))
-            with expect_denied():
-                alice.resource("v1", "Secret").list("kube-system")
+            assert alice.answer("/api/v1/secrets").status == 403
 
         It has a real client certificate, signed by the provider's CA if it has one, else through a
         CertificateSigningRequest. It impersonates the user if the impact ceiling allows no certificate, or if the
@@ -332,8 +331,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         """Returns a client that acts as a service account::
 
             pod_identity = cluster.service_account("default", cluster.namespace)
-            with expect_denied():
-                pod_identity.resource("v1", "Secret").list(cluster.namespace)
+            assert pod_identity.answer("/api/v1/secrets").status == 403
 
         It has a real token, valid for one hour. It impersonates the service account if the impact ceiling is below
         *exercise*.

@@ -191,7 +191,7 @@ def test_every_program_dies_with_its_parent() -> None:
         and ast.unparse(node.func) == "processes.start"
         and "die_with_parent=True" not in map(ast.unparse, node.keywords)
     }
-    assert unwatched == {"clusters/providers/local/provider.py", "faults/probes/availability.py"}
+    assert unwatched == {"clusters/providers/local/startup.py", "faults/probes/availability.py"}
     other_ways = (
         r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
     )

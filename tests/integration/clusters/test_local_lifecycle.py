@@ -17,6 +17,7 @@ import pytest
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.local import provider as provider_module
 from pytest_k8sha.clusters.providers.local.control import Control
+from pytest_k8sha.clusters.providers.local.startup import Startup
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, StartFailed
 from pytest_k8sha.core.processes import ProcessId
@@ -219,7 +220,7 @@ def test_an_interrupted_start_leaves_nothing(
         raise KeyboardInterrupt
 
     provider = provider_in(tmp_path)
-    monkeypatch.setattr(provider_module.LocalProvider, "_bring_up", interrupted)
+    monkeypatch.setattr(Startup, "_await_cluster", interrupted)
     with pytest.raises(KeyboardInterrupt):
         make(provider, tmp_path, "east", ProcessId.own())
     assert len(seen) >= 3

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import socket
 from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.providers.local import layout
-from pytest_k8sha.core import files
-from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core import files, processes
+from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 
 _ORDER_TIMEOUT = 30.0
+_DOWN_TIMEOUT = 30.0
 
 
 class SupervisorGone(EnvironmentFailure):
@@ -21,6 +23,8 @@ class SupervisorGone(EnvironmentFailure):
 
 
 class Control:
+    """A client of the supervisor of the cluster in the folder ``place``."""
+
     def __init__(self, place: Path) -> None:
         self.place = place
 
@@ -52,3 +56,14 @@ class Control:
         if "error" in answer:
             raise UsageError(answer["error"])
         return answer
+
+
+def end_supervisor(folder: Path, supervisor: processes.ProcessId) -> None:
+    """Asks the supervisor to take the cluster down, and makes sure of it. Idempotent."""
+    if supervisor.alive:
+        with contextlib.suppress(K8shaError):
+            Control(folder).order("down", timeout=_DOWN_TIMEOUT)
+        if not supervisor.wait(2.0):
+            supervisor.end(_DOWN_TIMEOUT)
+
+    supervisor.collect()

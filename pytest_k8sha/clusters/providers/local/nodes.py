@@ -39,8 +39,15 @@ def connect(kubeconfig: Path, private: Path) -> Client:
 
 
 class Nodes:
+    """The simulated nodes of one cluster, through its API."""
+
     def __init__(self, client: Client) -> None:
         self._client = client
+
+    @classmethod
+    def of_cluster(cls, folder: Path) -> Nodes:
+        """Connects to the cluster whose files are in ``folder``."""
+        return cls(connect(folder / "kubeconfig", folder / "config"))
 
     @property
     def client(self) -> Client:

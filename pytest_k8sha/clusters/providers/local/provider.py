@@ -1,50 +1,37 @@
-"""The `local` provider: creates and deletes clusters of local processes."""
+"""The `local` provider: creates and deletes clusters of local processes.
+
+Each cluster has a supervisor process, which runs etcd, the control plane and KWOK. `startup` starts it, and `control`
+sends commands to it. The provider itself keeps nothing about a cluster: it works from the cluster's state and folder.
+"""
 
 from __future__ import annotations
 
-import contextlib
-import json
-import os
 import shutil
-import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import pytest_k8sha
 from pytest_k8sha.clusters.providers.base import ClusterState, Listener, Progress, Request
 from pytest_k8sha.clusters.providers.local import commands, layout, ports
-from pytest_k8sha.clusters.providers.local.components import server_gates
-from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone
+from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone, end_supervisor
 from pytest_k8sha.clusters.providers.local.faults import LocalFaults
-from pytest_k8sha.clusters.providers.local.layout import CLOSED_PORT, UNROUTED, Layout, Member
+from pytest_k8sha.clusters.providers.local.layout import CLOSED_PORT, UNROUTED, Layout
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
+from pytest_k8sha.clusters.providers.local.startup import Startup
 from pytest_k8sha.clusters.providers.local.storage import LocalStorage
-from pytest_k8sha.core import clock, processes, wait
-from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, StartFailed, WaitTimeout
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
-    from pytest_k8sha.clusters.providers.local.nodes import Nodes
-    from pytest_k8sha.clusters.providers.local.programs import InstalledProgram
 
-    _Programs = Mapping[str, InstalledProgram]
 
-_STAGES = Path(__file__).parent / "stages"
-_TAIL = 2000
 _FREE_BYTES = 300 * 1024 * 1024
 """The required free disk space: far more than one member writes in an hour of tests."""
-_UP_TIMEOUT = 60.0
-"""The supervisor's startup timeout in seconds, which allows for a busy machine. An exit is detected immediately."""
-_DOWN_TIMEOUT = 30.0
 _STRAY_GRACE = 5.0
-_TRIES = 3
-"""Ports are free when they are chosen, and another program may take one before it is listened on."""
-_SUPERVISOR = "pytest_k8sha.clusters.providers.local.supervisor"
 
 
 class LocalProvider:
@@ -75,78 +62,23 @@ class LocalProvider:
 
         options = request.options
         assert isinstance(options, LocalOptions)  # noqa: S101 - the registry parses with this class
-        free = shutil.disk_usage(request.place).free
-        if free < _FREE_BYTES:
-            problem = f"{request.place} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}"
-            raise EnvironmentFailure(
-                problem, remedy="free up disk space, or set K8SHA_STATE to another folder"
-            )
+        _require_disk_space(request.place)
 
-        programs = Finder(
-            self._settings, options.version, bool(options.kubernetes), request.progress
-        ).all()
+        finder = Finder(self._settings, options.version, bool(options.kubernetes), request.progress)
+        programs = finder.all()
+
         # Not sooner: where the programs are built first, that takes longer than any start.
         deadline = clock.Deadline(options.start_timeout)
-        for attempt in range(1, _TRIES + 1):
-            try:
-                return self._attempt(request, options, programs, deadline)
-            except StartFailed as error:
-                if attempt == _TRIES or not _port_was_taken(error.logs.values()):
-                    raise
-                request.progress("another process took a reserved port; retrying with other ports")
-                for log in (request.place / "logs").glob("*.log"):
-                    log.unlink()
-
-        raise AssertionError("the last attempt returns or raises")
-
-    def _attempt(
-        self, request: Request, options: LocalOptions, programs: _Programs, deadline: clock.Deadline
-    ) -> ClusterState:
-        port_count = layout.ports_needed(options.members, links=options.links)
-        hold = ports.reserve(self._settings.state / "ports", port_count, first=options.port)
-        started: processes.Program | None = None
-        try:
-            plan = self._write(request, options, programs, hold)
-            started = self._launch(request, plan, hold)
-            timings = self._bring_up(plan, started.id, options, programs, deadline)
-        except BaseException as error:
-            logs = _tails(request.place) if isinstance(error, K8shaError) else {}
-            if started is not None:
-                _end(request.place, started.id)
-
-            hold.release()
-            layout.clean(request.place)
-            if isinstance(error, (StartFailed, WaitTimeout, SupervisorGone)):
-                problem = f"the cluster {request.name} did not start: {error}"
-                raise StartFailed(problem, logs=logs, remedy=_remedy(logs)) from error
-            raise
-
-        numbers = hold.ports
-        hold.let_go()
-        state = ClusterState(
-            name=request.name,
+        startup = Startup(
             provider=self.name,
-            place=str(request.place),
-            kubeconfig=str(plan.kubeconfig),
-            context=request.name,
-            made=True,
-            ceiling=Impact.DISRUPT,
-            options=options.model_dump(mode="json"),
-            details={
-                "supervisor": {"pid": started.id.pid, "created": started.id.created},
-                "server": plan.server,
-                "ports": numbers,
-                "version": programs[commands.APISERVER].version,
-                "programs": {
-                    name: [str(program.path), program.source] for name, program in programs.items()
-                },
-                "timings": timings,
-            },
+            settings=self._settings,
+            request=request,
+            options=options,
+            programs=programs,
+            deadline=deadline,
+            etcd_only=self._etcd_only,
         )
-        state.save()
-        if request.owner is None:
-            Control(request.place).order("keep")
-        return state
+        return startup.run()
 
     def delete(self, state: ClusterState) -> None:
         """Takes the cluster down. Logs and audit logs stay in its folder; everything else is removed."""
@@ -155,7 +87,7 @@ class LocalProvider:
 
         folder = Path(state.place)
         for supervisor in _supervisors(state):
-            _end(folder, supervisor)
+            end_supervisor(folder, supervisor)
 
         for stray in processes.processes_by_path(folder, programs=commands.PROGRAMS):
             # Its supervisor was killed, and this system does not end it then.
@@ -210,9 +142,10 @@ class LocalProvider:
         return logs | {path.stem.replace("member", "audit"): path for path in audits}
 
     def faults(self, state: ClusterState) -> LocalFaults:
-        return LocalFaults(
-            Control(Path(state.place)), self._nodes(Path(state.place)), self._layout(state)
-        )
+        from pytest_k8sha.clusters.providers.local.nodes import Nodes
+
+        folder = Path(state.place)
+        return LocalFaults(Control(folder), Nodes.of_cluster(folder), self._layout(state))
 
     def storage(self, state: ClusterState) -> LocalStorage:
         from pytest_k8sha.clusters.providers.local.programs import EtcdTools
@@ -246,17 +179,18 @@ class LocalProvider:
         return self._layout(state).etcd_access
 
     def listeners(self, state: ClusterState) -> tuple[Listener, ...]:
-        return tuple(
-            Listener(component, member.index, "127.0.0.1", port)
-            for member in self._layout(state).members
-            for component, port in (
-                (commands.APISERVER, member.api),
-                (commands.ETCD, member.etcd_client),
-                ("etcd peer", member.etcd_peer),
-                (commands.CONTROLLER_MANAGER, member.controller_manager),
-                (commands.SCHEDULER, member.scheduler),
-            )
-        )
+        listeners = []
+        for member in self._layout(state).members:
+            port_of = {
+                commands.APISERVER: member.api,
+                commands.ETCD: member.etcd_client,
+                "etcd peer": member.etcd_peer,
+                commands.CONTROLLER_MANAGER: member.controller_manager,
+                commands.SCHEDULER: member.scheduler,
+            }
+            for component, port in port_of.items():
+                listeners.append(Listener(component, member.index, "127.0.0.1", port))
+        return tuple(listeners)
 
     @staticmethod
     def _layout(state: ClusterState) -> Layout:
@@ -266,125 +200,14 @@ class LocalProvider:
             state.name, Path(state.place), members, state.details["ports"], links=links
         )
 
-    def _write(
-        self, request: Request, options: LocalOptions, programs: _Programs, hold: ports.Hold
-    ) -> Layout:
-        from pytest_k8sha.clusters.providers.local import certs, kubeconfigs
 
-        plan = Layout.of(
-            request.name, request.place, options.members, hold.ports, links=options.links
+def _require_disk_space(folder: Path) -> None:
+    free = shutil.disk_usage(folder).free
+    if free < _FREE_BYTES:
+        raise EnvironmentFailure(
+            f"{folder} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}",
+            remedy="free up disk space, or set K8SHA_STATE to another folder",
         )
-        plan.prepare()
-        certs.create(plan.pki, tuple(member.advertised for member in plan.members))
-        kubeconfigs.write(
-            plan.kubeconfig, name=request.name, server=plan.server, pki=plan.pki, client="admin"
-        )
-        paths = {name: program.path for name, program in programs.items()}
-        gates = server_gates(programs[commands.APISERVER].version, programs[commands.ETCD].version)
-        owner = request.owner
-        maker = processes.ProcessId.own()
-        content = {
-            "name": request.name,
-            "owner": {"pid": owner.pid, "created": owner.created} if owner else None,
-            "maker": {"pid": maker.pid, "created": maker.created},
-            "commands": [
-                command.as_dict()
-                for command in commands.all_of(plan, options, paths, _STAGES, gates)
-            ],
-            "members": [member.api for member in plan.members],
-            "controllers": [member.controller_manager for member in plan.members],
-            "stable": plan.stable,
-            "served": options.served or options.members,
-            "links": [_ends(member) for member in plan.members] if options.links else [],
-            "ports": hold.files,
-            "ports_folder": str(hold.folder),
-            "start_timeout": options.start_timeout,
-            "etcd_only": self._etcd_only,
-        }
-        layout.plan_file(request.place).write_text(json.dumps(content, indent=1))
-        return plan
-
-    def _launch(self, request: Request, plan: Layout, hold: ports.Hold) -> processes.Program:
-        count = len(plan.members)
-        request.progress(f"starting {count} control-plane member{'s' if count > 1 else ''}")
-        entry = request.journal.intent(
-            "process", cluster=request.name, place=str(request.place), role="supervisor"
-        )
-        package = Path(pytest_k8sha.__file__).parent.parent
-        path = os.pathsep.join(filter(None, [str(package), os.environ.get("PYTHONPATH")]))
-        argv: list[str | Path] = [sys.executable, "-m", _SUPERVISOR, request.place]
-        log = layout.supervisor_log(request.place)
-        env = {**os.environ, "PYTHONPATH": path}
-        locks = list(hold.files.values())
-        started = processes.start(
-            argv, log=log, env=env, cwd=request.place, detached=True, pass_fds=locks
-        )
-        request.journal.made(entry, pid=started.id.pid, created=started.id.created)
-        started.forget()  # it outlives this object, and with `k8sha up` this process
-        return started
-
-    def _bring_up(
-        self,
-        plan: Layout,
-        supervisor: processes.ProcessId,
-        options: LocalOptions,
-        programs: _Programs,
-        deadline: clock.Deadline,
-    ) -> dict[str, float]:
-        from pytest_k8sha.clusters.kube.etcd import Etcd
-        from pytest_k8sha.clusters.providers.local.seed import Seed
-
-        control = Control(plan.place)
-
-        def answers() -> bool:
-            if not supervisor.alive:
-                raise StartFailed("its supervisor has ended")
-
-            failure = control.order("status")["failure"]
-            if failure:
-                raise StartFailed(failure)
-
-            return not self._etcd_only or etcd.healthy(0)
-
-        etcd = Etcd(plan.etcd_access, Impact.DISRUPT)
-        wait.eventually(answers, what="the supervisor answers", timeout=_UP_TIMEOUT, interval=0.02)
-        if self._etcd_only:
-            return {}
-
-        seed = Seed(self._settings.cache / "seeds", programs[commands.APISERVER].path)
-        seeded = not Seed.fits(options) or seed.sow(
-            etcd, lambda: not control.order("status")["failure"]
-        )
-        # imports the client, which is slow, while the cluster starts.
-        nodes = self._nodes(plan.place)
-        # The supervisor's deadline is later than this clock's, and it reports what was not ready in time.
-        status = control.order("ready", timeout=options.start_timeout + _UP_TIMEOUT)
-        if status["failure"]:
-            raise StartFailed(status["failure"])
-
-        timings = {"api": round(deadline.spent, 3)}
-        nodes.create(options, programs[commands.APISERVER].version)
-        for name, probe, condition in (
-            ("service_account", nodes.has_service_account, "the default ServiceAccount exists"),
-            (
-                "nodes",
-                lambda: len(nodes.ready()) == options.nodes,
-                f"{options.nodes} nodes are Ready",
-            ),
-        ):
-            wait.eventually(probe, what=condition, timeout=max(deadline.left, 1.0), interval=0.01)
-            timings[name] = round(deadline.spent, 3)
-
-        control.order("heal")  # the controllers that only stand by are not waited for
-        if not seeded:
-            seed.keep(etcd)
-        return timings
-
-    @staticmethod
-    def _nodes(folder: Path) -> Nodes:
-        from pytest_k8sha.clusters.providers.local.nodes import Nodes, connect
-
-        return Nodes(connect(folder / "kubeconfig", folder / "config"))
 
 
 def _hostname_capabilities(control: Control) -> dict[str, str]:
@@ -418,17 +241,6 @@ def _has_small_quota(options: LocalOptions) -> bool:
     return quota.isdecimal() and 0 < int(quota) <= etcd_space.LARGEST
 
 
-def _ends(member: Member) -> dict[str, Any]:
-    """The arguments of `links.MemberPorts`."""
-    proxies = {"proxy": member.peer_proxy, "store": member.store_proxy}
-    return {
-        "address": member.advertised,
-        **proxies,
-        "peer": member.etcd_peer,
-        "client": member.etcd_client,
-    }
-
-
 def _supervisor(state: ClusterState) -> processes.ProcessId:
     return processes.ProcessId(**state.details["supervisor"])
 
@@ -439,33 +251,3 @@ def _supervisors(state: ClusterState) -> list[processes.ProcessId]:
         return [_supervisor(state)]
     # Every release has started a module whose name has this suffix.
     return processes.processes_by_path(Path(state.place), programs=[".providers.local.supervisor"])
-
-
-def _end(folder: Path, supervisor: processes.ProcessId) -> None:
-    """Asks the supervisor to take the cluster down, and makes sure of it. Idempotent."""
-    if supervisor.alive:
-        with contextlib.suppress(K8shaError):
-            Control(folder).order("down", timeout=_DOWN_TIMEOUT)
-        if not supervisor.wait(2.0):
-            supervisor.end(_DOWN_TIMEOUT)
-
-    supervisor.collect()
-
-
-def _tails(folder: Path) -> dict[Path, str]:
-    logs = sorted((folder / "logs").glob("*.log"))
-    tails = {path: path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip() for path in logs}
-    return {path: text for path, text in tails.items() if text}
-
-
-def _port_was_taken(logs: Iterable[str]) -> bool:
-    """Whether another program took a port between its reservation and its use."""
-    return any("address already in use" in text.lower() for text in logs)
-
-
-def _remedy(logs: Mapping[Path, str]) -> str:
-    if _port_was_taken(logs.values()):
-        return "another process took a reserved port: try again"
-    if any("no space left on device" in text for text in logs.values()):
-        return "free up disk space"
-    return "read the logs below; `k8sha doctor` checks the programs"

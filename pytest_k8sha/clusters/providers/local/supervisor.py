@@ -58,7 +58,7 @@ _STARTUP_PROBE_TIMEOUT = 5.0
 
 
 class Supervisor:
-    """One cluster. ``plan`` is what `pytest_k8sha.clusters.providers.local.provider` wrote."""
+    """One cluster. ``plan`` is what `pytest_k8sha.clusters.providers.local.startup` wrote."""
 
     def __init__(self, folder: Path, plan: dict[str, Any]) -> None:
         self._place = folder

@@ -11,6 +11,7 @@ import pytest
 from pytest_k8sha.clusters.providers.base import Request
 from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.clusters.providers.local.startup import Startup
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
@@ -24,7 +25,7 @@ def test_the_time_to_start_does_not_count_the_building_of_programs(
     place.mkdir()
     got, began = [], []
     monkeypatch.setattr(Finder, "all", lambda *_: got.append(clock.now()))
-    monkeypatch.setattr(LocalProvider, "_attempt", lambda *found: began.append(found[-1].started))
+    monkeypatch.setattr(Startup, "run", lambda startup: began.append(startup.deadline.started))
     provider = LocalProvider(Settings(cache=tmp_path / "cache", state=tmp_path / "state"))
     journal = Journal(tmp_path / "journal", run="test", label="test")
 

@@ -242,6 +242,7 @@ def test_what_a_failed_start_leaves_is_not_forgotten(
     (fakes.state / "stuck").unlink()
     # As if this process were gone.
     monkeypatch.setattr("pytest_k8sha.clusters.recover.is_running", lambda _: False)
+    monkeypatch.setattr("pytest_k8sha.clusters.run_recovery.is_running", lambda _: False)
     assert not any(run.remains for run in recover(settings, registry, lambda _: None))
     assert fakes.containers == []
 

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 import pytest
 
-from pytest_k8sha.clusters import recover
+from pytest_k8sha.clusters import run_recovery
 from pytest_k8sha.clusters.kube.watch import Event
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
@@ -509,7 +509,7 @@ def test_plugins_are_ended_after_their_server(tmp_path: Path) -> None:
             what="the plugin",
             timeout=30,
         )
-        recover._end_process({"place": str(tmp_path), "kin": server.KIN, "pid": None})
+        run_recovery._end_process({"place": str(tmp_path), "kin": server.KIN, "pid": None})
         assert plugin.wait(5) is not None
     finally:
         plugin.end(0)
