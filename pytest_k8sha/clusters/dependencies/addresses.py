@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from functools import lru_cache
-from itertools import takewhile
 from typing import NamedTuple
 
 from pytest_k8sha.core.safety.free_text import SENSITIVE
@@ -64,8 +63,6 @@ _PORTS = {
     "postgres": 5432,
     "postgresql": 5432,
     "mysql": 3306,
-}
-_PORTS |= {
     "mariadb": 3306,
     "redis": 6379,
     "rediss": 6379,
@@ -88,29 +85,39 @@ class Address(NamedTuple):
 
 def addresses(text: str, key: str = "") -> Iterator[Address]:
     """Yields the addresses in the value of ``key``, or in a file or script."""
-    # names that nginx defines.
+    key = _normalised(key)
+    if _is_excluded(key):
+        return
+
+    # A name that an nginx configuration defines is no host.
     upstreams = set(re.findall(r"^[ \t]*upstream\s+(\S+)\s*\{", text, re.MULTILINE))
     is_value = "\n" not in text.strip()
-    key = _normalised(key)
+
+    # A line such as `hosts:` gives its key to the lines that are indented below it.
     parent = ""
-    depth = 0
-    for line in () if _is_excluded(key) else _BLOCK_COMMENT.sub("", text).splitlines():
+    parent_indent = 0
+    for line in _BLOCK_COMMENT.sub("", text).splitlines():
         content = _COMMENT.split(line, 1)[0].rstrip()
         if not content:
             continue
 
         indent = len(content) - len(content.lstrip(" \t-"))
-        parent = parent if indent > depth else ""
-        if not _is_excluded(parent):
-            if _is_host_key(outer := key if is_value else parent) or _MAY_HAVE_ADDRESS.search(
-                content.lower()
-            ):
-                in_line = _in_line(content, line, outer, is_value=is_value and bool(key))
-                yield from (address for address in in_line if address.host not in upstreams)
+        if indent <= parent_indent:
+            parent = ""
+        if _is_excluded(parent):
+            continue
 
-            if content[-1] in ":=[|>-" and (opens := _OPENING_KEY.search(content[-200:])):
-                parent = _normalised(opens[1])
-                depth = indent
+        outer_key = key if is_value else parent
+        if _is_host_key(outer_key) or _MAY_HAVE_ADDRESS.search(content.lower()):
+            for address in _in_line(content, line, outer_key, is_value=is_value and bool(key)):
+                if address.host not in upstreams:
+                    yield address
+
+        if content[-1] in ":=[|>-":
+            opening = _OPENING_KEY.search(content[-200:])
+            if opening:
+                parent = _normalised(opening[1])
+                parent_indent = indent
 
 
 @lru_cache(maxsize=4096)
@@ -138,100 +145,141 @@ def _is_excluded(key: str) -> bool:
 
 
 def _in_line(content: str, line: str, key: str, *, is_value: bool) -> Iterator[Address]:
-    """A key applies to the word after it, and to the rest of a list with commas."""
-    command = ""
-    is_first = not is_value
-    has_secret = False
-    value_end = 0
+    """Yields the addresses in one line. ``content`` is the line without its comment.
+
+    Each word is a key, a client program such as curl, or a value. A key applies to the word after it, and to the rest
+    of a list with commas.
+    """
     is_whole = is_value and not re.search(r"[^,]\s", content.strip())
     has_at = "@" in line
+
+    after_client = False
+    is_first = not is_value
+    has_secret = False
+    value_end = 0  # where the last value of this key ended; 0 until it has one
     for match in _WORD.finditer(content):
         item = match["word"]
-        if match["end"]:
-            command = ""
+        if match["end"]:  # of a shell command
+            after_client = False
             key = ""
             is_first = True
             value_end = 0
             continue
         if item == "-":  # of a list in YAML
             continue
-        if value_end and "," not in content[value_end : match.start()] and not _is_excluded(key):
+
+        separator = content[value_end : match.start()] if value_end else ""
+        if value_end and "," not in separator and not _is_excluded(key):
             key = ""
 
         is_url = "://" in item
-        if not is_url and (match["assigns"] or item.endswith(":") or item.startswith("-")):
+        is_option = item.startswith("-")
+        if not is_url and (match["assigns"] or item.endswith(":") or is_option):
+            # In free text, such as a description, a word with a colon starts no new key.
             is_prose = (
-                value_end and not item.startswith("-") and _is_excluded(key) and not is_secret(key)
+                " " in separator and not is_option and _is_excluded(key) and not is_secret(key)
             )
-            key = (
-                key if is_prose and " " in content[value_end : match.start()] else _normalised(item)
-            )
+            if not is_prose:
+                key = _normalised(item)
             value_end = 0
             has_secret |= is_secret(key)
-        elif _CLIENTS.fullmatch(item.rpartition("/")[2]) and not (
-            is_url or is_value or _is_excluded(key)
-        ):
-            command = item
+        elif _is_client(item) and not (is_url or is_value or _is_excluded(key)):
+            after_client = True
             key = ""
         elif is_first and not key and item.replace("_", "").isalpha():  # a directive, or a program
             key = _normalised(item)
         else:
             value_end = match.end()
-            if (command or "." in item or ":" in item or _is_host_key(key)) and not _is_excluded(
-                key
-            ):
-                # What stands before an @ may be a user or a password.
-                is_user = has_at and "@" in _NEXT_URL.split(line[value_end : value_end + 500], 1)[0]
-                is_called = bool(command) and key not in {"u", "user", "o", "output"}
-                is_safe = not (has_secret or is_user)
+            may_be_host = after_client or "." in item or ":" in item or _is_host_key(key)
+            if may_be_host and not _is_excluded(key):
+                is_called = after_client and key not in {"u", "user", "o", "output"}
+                is_user = has_at and _precedes_at(line, value_end)
+                is_safe = not has_secret and not is_user
                 yield from _in_item(
                     item, key, is_called=is_called, is_whole=is_whole, is_safe=is_safe
                 )
 
-            has_secret |= is_url and any(
-                is_secret(part.rpartition("/")[2][-30:]) for part in item.split("=")[:-1]
-            )
+            has_secret |= is_url and _has_secret_parameter(item)
         is_first = False
+
+
+def _is_client(word: str) -> bool:
+    """Whether a word names a program that connects to its argument."""
+    program = word.rpartition("/")[2]
+    return bool(_CLIENTS.fullmatch(program))
+
+
+def _precedes_at(line: str, position: int) -> bool:
+    """Whether an @ follows before the next URL. What stands before an @ may be a user or a password."""
+    following = line[position : position + 500]
+    return "@" in _NEXT_URL.split(following, 1)[0]
+
+
+def _has_secret_parameter(url: str) -> bool:
+    before_equal_signs = url.split("=")[:-1]
+    return any(is_secret(part.rpartition("/")[2][-30:]) for part in before_equal_signs)
 
 
 def _in_item(
     item: str, key: str, *, is_called: bool, is_whole: bool, is_safe: bool
 ) -> Iterator[Address]:
-    is_host_key = _is_host_key(key)
-    is_address_key = is_host_key or bool(_ADDRESS_KEY.search(key))
-    scheme, is_url, rest = (
-        item.lower().partition("://") if "://" in item else ("", "", item.lower())
-    )
-    scheme = scheme.rpartition(":")[2]
+    """Yields the addresses in one word: a URL, a host with or without a port, or a list of those.
+
+    ``is_called`` means that it is the argument of a client, ``is_whole`` that it is the whole value of its key, and
+    ``is_safe`` that it cannot be part of a credential.
+    """
+    item = item.lower()
+    is_url = "://" in item
+    scheme = ""
+    rest = item
+    if is_url:
+        prefix, _, rest = item.partition("://")
+        scheme = prefix.rpartition(":")[2]  # the last part of jdbc:postgresql
     if _NOT_NETWORK.match(scheme):
         return
+    if scheme == "dns":  # gRPC's dns:///HOST
+        rest = rest.removeprefix("/")
 
-    user, at, rest = rest.removeprefix("/" if scheme == "dns" else "").rpartition("@")
-    # The @ is in the path or the query, or the password has such a character.
-    if re.search(r"[/?#;]", user):
-        rest = f"{re.split(r'[/?#;]', user, maxsplit=1)[0].rpartition('@')[2]},{rest}"
+    user, has_user, rest = rest.rpartition("@")
+    before_path, *after_path = re.split(r"[/?#;]", user, maxsplit=1)
+    if after_path:
+        # The @ is in the path or the query, or the password has such a character. The host may be on either side.
+        rest = f"{before_path.rpartition('@')[2]},{rest}"
         is_safe = False
+    if has_user:
+        rest = rest.removeprefix("//")
+    authority, *path = re.split(r"[/?#;\\)}]", rest, maxsplit=1)
 
-    authority, *path = re.split(r"[/?#;\\)}]", rest.removeprefix("//" if at else ""), maxsplit=1)
-    is_safe = is_safe and not _DOCUMENT.search(f"{key} {item.lower()}")
-    # options may hold a password.
-    for part in takewhile(lambda part: "=" not in part, authority.split(",")):
-        match = _HOST_PORT.fullmatch(part)
-        if not match or int(match[2] or 0) > 65535:
-            continue
-
-        host = match[1]
-        port = int(match[2] or _PORTS.get(scheme, 0))
+    is_safe = is_safe and not _DOCUMENT.search(f"{key} {item}")
+    is_address_key = _is_host_key(key) or bool(_ADDRESS_KEY.search(key))
+    for host, port in _hosts_and_ports(authority, scheme):
         if is_url:
             is_meant = is_address_key or is_called or is_whole or not scheme.startswith("http")
             yield Address(host, port, is_certain=True, may_be_outside=is_safe and is_meant)
-        elif port or not (at or (path and not is_called and ".svc" not in host)):
-            # else an e-mail address, or a path.
-            is_certain = (
-                is_host_key or is_called or ".svc" in host or (is_address_key and "." in host)
-            )
-            is_meant = (is_address_key if port else is_host_key and key != "h") and bool(
-                _TOP_LEVEL.search(host)
-            )
-            may_be_secret = SENSITIVE.search(key) or key.endswith("pass")  # such as PROXY_PASS
-            yield Address(host, port, is_certain, is_safe and is_meant and not may_be_secret)
+            continue
+
+        is_in_cluster = ".svc" in host
+        is_file_path = path and not is_called and not is_in_cluster
+        if not port and (has_user or is_file_path):
+            continue  # an e-mail address, or a path
+
+        is_certain = (
+            _is_host_key(key) or is_called or is_in_cluster or (is_address_key and "." in host)
+        )
+        key_means_host = is_address_key if port else _is_host_key(key) and key != "h"
+        is_meant = key_means_host and bool(_TOP_LEVEL.search(host))
+        may_be_secret = SENSITIVE.search(key) or key.endswith("pass")  # such as PROXY_PASS
+        yield Address(host, port, is_certain, is_safe and is_meant and not may_be_secret)
+
+
+def _hosts_and_ports(authority: str, scheme: str) -> Iterator[tuple[str, int]]:
+    """Yields the valid entries of a list such as ``a:1,b:2``. A missing port is the scheme's default, or 0."""
+    for part in authority.split(","):
+        if "=" in part:  # the options begin, and they may hold a password
+            return
+
+        match = _HOST_PORT.fullmatch(part)
+        if match:
+            port = int(match[2] or _PORTS.get(scheme, 0))
+            if port <= 65535:
+                yield match[1], port

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.clusters.dependencies.addresses import Address, addresses
 from pytest_k8sha.clusters.dependencies.edges import Edge
@@ -30,32 +30,41 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.settings import ConfigMaps
     from pytest_k8sha.clusters.kube.list_cache import Snapshot
     from pytest_k8sha.clusters.kube.resources import Object
 
 ANNOTATION = "k8sha.dev/dependencies"
-"""On the namespace kube-system of a twin, whose values are redacted: the map of its source."""
+"""On the namespace kube-system of a copy, whose values are redacted: the map of its source."""
 MAX_EDGES = 50_000
 """So many fit into one line of a snapshot or a record."""
 GATEWAY_API = "gateway.networking.k8s.io"
-_MAX_ANNOTATION, _MAX_UNPACKED = 200_000, 2**25  # all annotations of an object may have 256 KiB
-_TEMPLATES = dict.fromkeys(("Deployment", "StatefulSet", "DaemonSet", "Job"), "spec.template")
-_TEMPLATES["CronJob"] = "spec.jobTemplate.spec.template"
+_MAX_ANNOTATION = 200_000  # all annotations of an object may have 256 KiB
+_MAX_UNPACKED = 2**25
+_TEMPLATES = {
+    "Deployment": "spec.template",
+    "StatefulSet": "spec.template",
+    "DaemonSet": "spec.template",
+    "Job": "spec.template",
+    "CronJob": "spec.jobTemplate.spec.template",
+}
 _KINDS = {
     "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
     "batch/v1": ("CronJob", "Job"),
+    "v1": ("Pod", "Service"),
+    "networking.k8s.io/v1": ("Ingress",),
 }
-_KINDS |= {"v1": ("Pod", "Service"), "networking.k8s.io/v1": ("Ingress",)}
 
 
 def declared_edges(objects: Sequence[Object]) -> list[Edge]:
     """Returns the edges that workloads, Services, ConfigMaps and routes declare. The objects need namespaces."""
-    config_maps = (obj for obj in objects if obj["kind"] == "ConfigMap")
-    data = {
-        _key(obj): {key: str(text) for key, text in (obj.get("data") or {}).items()}
-        for obj in config_maps
-    }
-    return list(_map_of(objects, lambda _: data, {}).edges)
+    config_maps = {}
+    for obj in objects:
+        if obj["kind"] == "ConfigMap":
+            data = obj.get("data") or {}
+            config_maps[_key(obj)] = {key: str(text) for key, text in data.items()}
+
+    return list(_build_map(objects, lambda _: config_maps, {}).edges)
 
 
 def declared_map(lists: Snapshot, namespaces: Collection[str] = ()) -> DependencyMap:
@@ -71,7 +80,7 @@ def with_backends(lists: Snapshot, edges: Collection[Edge]) -> DependencyMap:
     """Returns a map of ``edges`` that has the workloads behind their Services."""
     namespaces = {parts_of(edge.target)[1] for edge in edges} - {""}
     gaps = dict[str, str]()
-    objects = _objects(lists, _KINDS, namespaces, gaps) if namespaces else []
+    objects = _list_kinds(lists, _KINDS, namespaces, gaps) if namespaces else []
     return DependencyMap((), _backends(_workloads(objects), objects), gaps).only(edges)
 
 
@@ -84,72 +93,91 @@ def packed(dependencies: DependencyMap) -> str:
     return packed(too_large)
 
 
-def _of_source(lists: Snapshot) -> DependencyMap | None:
-    """Returns None unless the cluster is a twin."""
+def _map_of_source(lists: Snapshot) -> DependencyMap | None:
+    """Returns the map that a copy has from its source. None unless the cluster is a copy."""
     with ApiError.suppress(403, 404), suppress(KindNotServed):
         text = annotations_of(lists.namespace("kube-system")).get(ANNOTATION)
         if text:
-            with suppress(ValueError, RecursionError, zlib.error):
-                text = json.loads(
-                    zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED)
-                )
-            return DependencyMap.from_dict(text)
+            return DependencyMap.from_dict(_unpacked(text))
     return None
+
+
+def _unpacked(text: str) -> object:
+    """Reverses `packed`. Returns None for an invalid text, which `DependencyMap.from_dict` reports as a gap."""
+    try:
+        compressed = base64.b64decode(text)
+        return json.loads(zlib.decompressobj().decompress(compressed, _MAX_UNPACKED))
+    except (ValueError, RecursionError, zlib.error):
+        return None
 
 
 def _read(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
     gaps = dict[str, str]()
-    source = _of_source(lists)
+    source = _map_of_source(lists)
 
-    def config_maps(names: Collection[tuple[str, str]]) -> dict[tuple[str, str], Mapping[str, str]]:
-        def keep_used(page: list[Object]) -> None:
-            page[:] = [obj for obj in page if _key(obj) in names]
-
-        resource = partial(without_masking(lists.client).resource, "v1", "ConfigMap")
-        used = _listed(
-            "ConfigMap", lambda n: resource().list(n, each_page=keep_used), namespaces, gaps
-        )
-        return {_key(obj): obj.get("data") or {} for obj in used}
-
-    routes = [
-        k
-        for k in lists.client.discovery.preferred
-        if k.group == GATEWAY_API and k.kind.endswith("Route")
-    ]
-    kinds = _KINDS | grouped((kind.api_version, kind.kind) for kind in routes)
-    objects = _objects(lists, kinds, namespaces, gaps)
+    kinds = _KINDS | _route_kinds(lists)
+    objects = _list_kinds(lists, kinds, namespaces, gaps)
     if namespaces:  # their workloads may call any Service
         elsewhere = dict[str, str]()
-        objects += _listed("Service", lambda _: lists.current("v1", "Service"), (), elsewhere)
+        objects += _list_kind("Service", lambda _: lists.current("v1", "Service"), (), elsewhere)
         gaps |= {f"{kind} of other namespaces": reason for kind, reason in elsewhere.items()}
-    if source:
-        return source.merged(_map_of(objects, lambda _: {}, gaps))
 
-    return _map_of(objects, config_maps, gaps)
+    if source:  # the values of a copy's ConfigMaps are redacted, so they are not read
+        return source.merged(_build_map(objects, lambda _: {}, gaps))
+
+    read_config_maps = partial(_read_config_maps, lists, namespaces, gaps)
+    return _build_map(objects, read_config_maps, gaps)
 
 
-def _objects(
+def _route_kinds(lists: Snapshot) -> dict[str, list[str]]:
+    """Returns the Gateway API's kinds of routes that the cluster serves, by API version."""
+    return grouped(
+        (kind.api_version, kind.kind)
+        for kind in lists.client.discovery.preferred
+        if kind.group == GATEWAY_API and kind.kind.endswith("Route")
+    )
+
+
+def _read_config_maps(
+    lists: Snapshot,
+    namespaces: Collection[str],
+    gaps: dict[str, str],
+    names: Collection[tuple[str, str]],
+) -> ConfigMaps:
+    """Returns the data of these ConfigMaps. The others are dropped page by page."""
+
+    def keep_used(page: list[Object]) -> None:
+        page[:] = [obj for obj in page if _key(obj) in names]
+
+    client = without_masking(lists.client)
+
+    def list_in(namespace: str) -> list[Object]:
+        return client.resource("v1", "ConfigMap").list(namespace, each_page=keep_used)
+
+    used = _list_kind("ConfigMap", list_in, namespaces, gaps)
+    return {_key(obj): obj.get("data") or {} for obj in used}
+
+
+def _list_kinds(
     lists: Snapshot,
     kinds: Mapping[str, Sequence[str]],
     namespaces: Collection[str],
     gaps: dict[str, str],
 ) -> list[Object]:
-    def of_kind(version: str, kind: str) -> list[Object]:
-        return _listed(
-            kind, lambda namespace: lists.current(version, kind, namespace), namespaces, gaps
-        )
-
-    return [
-        obj for version, names in kinds.items() for kind in names for obj in of_kind(version, kind)
-    ]
+    objects = []
+    for version, names in kinds.items():
+        for kind in names:
+            objects += _list_kind(kind, partial(lists.current, version, kind), namespaces, gaps)
+    return objects
 
 
-def _listed(
+def _list_kind(
     kind: str,
     list_in: Callable[[str], list[Object]],
     namespaces: Collection[str],
     gaps: dict[str, str],
 ) -> list[Object]:
+    """Lists one kind in these namespaces, or in all. Adds it to ``gaps`` if it may not be listed."""
     objects = []
     for namespace in namespaces or [""]:
         try:
@@ -157,48 +185,69 @@ def _listed(
                 objects += list_in(namespace)
         except RequestError as error:
             status = error.status if isinstance(error, ApiError) else 0
-            # routes may need a conversion webhook.
+            # Any failure to list routes is only a gap, since they may need a conversion webhook.
             if status not in {403, 404} and not kind.endswith("Route"):
                 raise
-            gaps[plural_of(kind)] = (
-                "no permission to list them" if status == 403 else "the request failed"
-            )
+
+            reason = "no permission to list them" if status == 403 else "the request failed"
+            gaps[plural_of(kind)] = reason
     return objects
 
 
-def _map_of(
+def _build_map(
     objects: Sequence[Object],
-    config_maps: Callable[[set[tuple[str, str]]], Mapping[tuple[str, str], Mapping[str, str]]],
+    read_config_maps: Callable[[set[tuple[str, str]]], ConfigMaps],
     gaps: dict[str, str],
 ) -> DependencyMap:
+    """Builds the map from the routes, and from the addresses in the settings of each workload."""
     workloads = _workloads(objects)
     services = Services(obj for obj in objects if obj["kind"] == "Service")
     backends = _backends(workloads, objects)
     specs = {name: pods[0].get("spec") or {} for name, pods in workloads.items()}
-    names = {
-        (parts_of(name)[1], used) for name, spec in specs.items() for used in config_map_names(spec)
-    }
-    data = config_maps(names) if names else {}
-    edges = [edge for obj in objects for edge in _route_edges(obj, services)]
-    # A workload that a route leads to is often told its own public name.
-    own_hosts = {
-        (edge.detail, workload) for edge in edges for workload in backends.get(edge.target, ())
-    }
-    scan = cache(lambda text, key: set(addresses(text, key)))
+
+    used_config_maps = set[tuple[str, str]]()
     for name, spec in specs.items():
         namespace = parts_of(name)[1]
-        for source, detail, key, text in settings(spec, namespace, data):
-            for target, port in filter(
-                None, (services.resolve(address, namespace) for address in scan(text, key))
-            ):
-                if name not in backends.get(target, ()) and (target, name) not in own_hosts:
-                    edges.append(Edge(name, target, port, source, detail))
+        used_config_maps.update((namespace, used) for used in config_map_names(spec))
+    config_maps = read_config_maps(used_config_maps) if used_config_maps else {}
 
-    edges = sorted(set(edges))
+    edges = set[Edge]()
+    for obj in objects:
+        edges.update(_route_edges(obj, services))
+
+    # A workload that a route leads to is often told its own public name.
+    own_hosts = set[tuple[str, str]]()
+    for edge in edges:
+        own_hosts.update((edge.detail, workload) for workload in backends.get(edge.target, ()))
+
+    for edge in _workload_edges(specs, config_maps, services):
+        calls_own_service = edge.caller in backends.get(edge.target, ())
+        if not calls_own_service and (edge.target, edge.caller) not in own_hosts:
+            edges.add(edge)
+
     if len(edges) > MAX_EDGES:
         gaps["further edges"] = f"a map has at most {MAX_EDGES:,}"
 
-    return DependencyMap((), backends, gaps).only(edges[:MAX_EDGES])
+    return DependencyMap((), backends, gaps).only(sorted(edges)[:MAX_EDGES])
+
+
+def _workload_edges(
+    specs: Mapping[str, Object], config_maps: ConfigMaps, services: Services
+) -> Iterator[Edge]:
+    """Yields an edge for each address in the settings of each workload's pod spec."""
+
+    @cache  # workloads often share a ConfigMap or a variable
+    def addresses_in(text: str, key: str) -> set[Address]:
+        return set(addresses(text, key))
+
+    for name, spec in specs.items():
+        namespace = parts_of(name)[1]
+        for source, detail, key, text in settings(spec, namespace, config_maps):
+            for address in addresses_in(text, key):
+                resolved = services.resolve(address, namespace)
+                if resolved:
+                    target, port = resolved
+                    yield Edge(name, target, port, source, detail)
 
 
 def _key(obj: Object) -> tuple[str, str]:
@@ -214,8 +263,8 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
         if obj["kind"] in {"ReplicaSet", "Job"}
     }
 
-    def above(name: str, owner: Mapping[str, str] | None) -> str:
-        if owner and owner["kind"] != "Node":
+    def owner_or_self(name: str, owner: Mapping[str, str] | None) -> str:
+        if owner and owner["kind"] != "Node":  # a node owns the mirror pod of a static pod
             return f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}"
         return name
 
@@ -223,81 +272,120 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
     pods = []
     for obj in objects:
         if obj["kind"] == "Pod" and not is_terminated(obj):
-            name = above(str(ObjectRef.of(obj)), owner_of(obj))
-            pods.append((above(name, owners.get(name)), obj))
-        elif obj["kind"] in _TEMPLATES and (template := value_at(obj, _TEMPLATES[obj["kind"]])):
-            is_over = obj["kind"] == "Job" and (
-                owner_of(obj) or value_at(obj, "status.completionTime")
-            )
-            templates += [] if is_over else [(str(ObjectRef.of(obj)), template)]
+            # Two steps up: from a pod to its ReplicaSet or Job, and on to the Deployment or CronJob.
+            parent = owner_or_self(str(ObjectRef.of(obj)), owner_of(obj))
+            workload = owner_or_self(parent, owners.get(parent))
+            pods.append((workload, obj))
+        elif obj["kind"] in _TEMPLATES:
+            template = value_at(obj, _TEMPLATES[obj["kind"]])
+            if template and not _is_owned_or_complete_job(obj):
+                templates.append((str(ObjectRef.of(obj)), template))
+
     return grouped([*templates, *pods])
+
+
+def _is_owned_or_complete_job(obj: Object) -> bool:
+    return obj["kind"] == "Job" and bool(owner_of(obj) or value_at(obj, "status.completionTime"))
 
 
 def _backends(
     workloads: Mapping[str, list[Object]], objects: Sequence[Object]
 ) -> dict[str, list[str]]:
-    selecting = (
-        obj for obj in objects if obj["kind"] == "Service" and value_at(obj, "spec.selector")
-    )
-    selectors = grouped(
-        (_key(s)[0], ({"matchLabels": s["spec"]["selector"]}, str(ObjectRef.of(s))))
-        for s in selecting
-    )
+    """Returns the workloads that answer for each Service.
+
+    A backup job, or a workload without pods, often has the labels of the one that answers. Such a workload counts only
+    if the Service selects nothing better.
+    """
+
+    def rank(name: str) -> tuple[bool, bool]:
+        is_long_running = parts_of(name)[0] not in {"Job", "CronJob"}
+        has_pods = any(pod.get("kind") == "Pod" for pod in workloads[name])
+        return is_long_running, has_pods
+
+    backends = {}
+    for service, names in _selected_workloads(workloads, objects).items():
+        best = max(rank(name) for name in names)
+        backends[service] = [name for name in names if rank(name) == best]
+    return backends
+
+
+def _selected_workloads(
+    workloads: Mapping[str, list[Object]], objects: Sequence[Object]
+) -> dict[str, list[str]]:
+    """Returns, for each Service, the workloads whose template or pods it selects."""
+    selectors: dict[str, list[tuple[Object, str]]] = {}
+    for obj in objects:
+        if obj["kind"] == "Service" and value_at(obj, "spec.selector"):
+            namespace, _ = _key(obj)
+            selector = {"matchLabels": obj["spec"]["selector"]}
+            selectors.setdefault(namespace, []).append((selector, str(ObjectRef.of(obj))))
     indexes = {namespace: SelectorIndex(items) for namespace, items in selectors.items()}
-    selected = grouped(
-        (service, name)
-        for name, pods in sorted(workloads.items())
-        if (index := indexes.get(parts_of(name)[1]))
-        for service in dict.fromkeys(index.matching(*map(labels_of, pods)))
-    )
 
-    def serves(name: str) -> tuple[bool, bool]:
-        """A backup job, or a workload without pods, often has the labels of the one that answers."""
-        return parts_of(name)[0] not in {"Job", "CronJob"}, any(
-            pod.get("kind") == "Pod" for pod in workloads[name]
-        )
+    selected: dict[str, list[str]] = {}
+    for name, pods in sorted(workloads.items()):
+        index = indexes.get(parts_of(name)[1])
+        if index is None:
+            continue
 
-    best = {service: max(map(serves, names)) for service, names in selected.items()}
-    return {
-        service: [name for name in names if serves(name) == best[service]]
-        for service, names in selected.items()
-    }
+        label_sets = [labels_of(pod) for pod in pods]
+        # A Service is among the objects twice if it was listed in its namespace and in all.
+        for service in dict.fromkeys(index.matching(*label_sets)):
+            selected.setdefault(service, []).append(name)
+    return selected
 
 
 def _route_edges(route: Object, services: Services) -> Iterator[Edge]:
+    """Yields the edges from an Ingress or a Gateway API route to its Services; none for any other object."""
     spec = route.get("spec") or {}
-    references = []
     if route["kind"] == "Ingress":
-        paths = [
-            (r.get("host", ""), p)
-            for r in spec.get("rules") or ()
-            for p in value_at(r, "http.paths") or ()
-        ]
-        for host, backend in [
-            ("", spec.get("defaultBackend")),
-            *((host, path.get("backend")) for host, path in paths),
-        ]:
-            references += [(host, service)] if (service := value_at(backend, "service")) else []
+        references = _ingress_references(spec)
     elif route.get("apiVersion", "").startswith(GATEWAY_API):
-        backends = [
-            backend for rule in spec.get("rules") or () for backend in rule.get("backendRefs") or ()
-        ]
-        used = [
-            ref
-            for ref in backends
-            if ref.get("kind", "Service") == "Service" and ref.get("weight", 1)
-        ]
-        references += [
-            (host, backend) for host in spec.get("hostnames") or [""] for backend in used
-        ]
+        references = _gateway_references(spec)
+    else:
+        return
 
     for host, reference in references:
-        key = (reference.get("namespace") or _key(route)[0], reference.get("name"))
-        port = reference.get("port") or 0
-        if isinstance(port, dict):
-            numbers = {
-                p.get("name"): p["port"] for p in services.specs.get(key, {}).get("ports") or ()
-            }
-            port = port.get("number") or numbers.get(port.get("name"), 0)
-        if target := services.resolve(Address(f"{key[1]}.{key[0]}.svc", port, True, False), ""):  # noqa: FBT003
+        namespace = reference.get("namespace") or _key(route)[0]
+        name: Any = reference.get("name")
+        port = _port_number(reference, services.specs.get((namespace, name), {}))
+
+        address = Address(f"{name}.{namespace}.svc", port, is_certain=True, may_be_outside=False)
+        target = services.resolve(address, "")
+        if target:
             yield Edge(str(ObjectRef.of(route)), *target, "route", host)
+
+
+def _ingress_references(spec: Object) -> Iterator[tuple[str, Object]]:
+    """Yields each host of an Ingress with a reference to a Service. The default backend has no host."""
+    backends = [("", spec.get("defaultBackend"))]
+    for rule in spec.get("rules") or ():
+        for path in value_at(rule, "http.paths") or ():
+            backends.append((rule.get("host", ""), path.get("backend")))
+
+    for host, backend in backends:
+        service = value_at(backend, "service")
+        if service:
+            yield host, service
+
+
+def _gateway_references(spec: Object) -> Iterator[tuple[str, Object]]:
+    """Yields each host of a Gateway API route with a reference to a Service."""
+    references = []
+    for rule in spec.get("rules") or ():
+        for reference in rule.get("backendRefs") or ():
+            gets_traffic = reference.get("weight", 1)
+            if reference.get("kind", "Service") == "Service" and gets_traffic:
+                references.append(reference)
+
+    for host in spec.get("hostnames") or [""]:
+        for reference in references:
+            yield host, reference
+
+
+def _port_number(reference: Object, service_spec: Object) -> int:
+    """Returns the port of a reference to a Service; 0 if it is unknown."""
+    port = reference.get("port") or 0
+    if isinstance(port, dict):  # an Ingress gives its number or its name
+        numbers = {entry.get("name"): entry["port"] for entry in service_spec.get("ports") or ()}
+        port = port.get("number") or numbers.get(port.get("name"), 0)
+    return cast("int", port)

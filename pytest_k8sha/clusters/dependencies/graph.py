@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Any, get_args
@@ -14,6 +15,8 @@ ALLOW_POLICY = "allow-calls-to-"
 """How the names of the NetworkPolicies begin with which a patch admits the known calls of other tenants."""
 MAX_DEPENDENTS = 100
 """`DependencyMap.dependents` stops here, so that asking for every workload takes linear time."""
+_SOURCES = get_args(Source)
+_NEEDS = get_args(Need)
 
 
 def parts_of(node: str) -> tuple[str, str, str]:
@@ -42,24 +45,17 @@ class DependencyMap:
     @classmethod
     def from_dict(cls, data: Any) -> DependencyMap:
         """Reads the result of `as_dict` from a file that is not trusted. What is invalid becomes a gap."""
-        try:
-            edges = [
-                Edge(**{key: row[key] for key in Edge.__match_args__}) for row in data["edges"]
-            ]
-            backends = {service: [*names] for service, names in data["backends"].items()}
-            texts = [text for edge in edges for text in (edge.caller, edge.target, edge.detail)]
-            texts += [
-                *data["gaps"].values(),
-                *(name for names in backends.values() for name in names),
-            ]
-            sources, needs = get_args(Source), get_args(Need)
-            is_valid = all(
-                e.source in sources and e.need in needs and type(e.port) is int for e in edges
-            )
-            if is_valid and all(isinstance(text, str) for text in texts):
-                return cls(tuple(edges), backends, data["gaps"])
-        except (KeyError, TypeError, AttributeError):
-            pass
+        with suppress(KeyError, TypeError, AttributeError):
+            edges = tuple(_edge_from(row) for row in data["edges"])
+            backends = {service: list(names) for service, names in data["backends"].items()}
+            gaps = data["gaps"]
+
+            texts = list(gaps.values())
+            for names in backends.values():
+                texts += names
+
+            if all(map(_is_valid, edges)) and all(isinstance(text, str) for text in texts):
+                return cls(edges, backends, gaps)
 
         return cls(gaps={"stored edges": "they are not valid"})
 
@@ -127,24 +123,46 @@ class DependencyMap:
         ``route HOST`` if it has a host. A Service is down once all of its workloads are."""
         queue = [node]
         down = {node}
-        names = dict[str, None]()
-        for current in queue:
-            services = self._services.get(current, ())
-            lost = [
-                s
-                for s in services
-                if all(other in down or other in also_down for other in self.backends[s])
-            ]
-            for edge in (
-                edge for target in (current, *lost) for edge in self._incoming.get(target, ())
-            ):
+        names = dict[str, None]()  # a set that keeps its order
+        for current in queue:  # a breadth-first search: the queue grows during the loop
+            targets = [current, *self._lost_services(current, down, also_down)]
+            for edge in self._edges_to(targets):
                 if edge.source == "route":
-                    names[f"route {edge.detail}" if edge.detail else edge.caller] = None
+                    name = f"route {edge.detail}" if edge.detail else edge.caller
+                    names[name] = None
                 elif edge.caller not in down:
                     names[edge.caller] = None
                     down.add(edge.caller)
                     queue.append(edge.caller)
 
                 if len(names) == MAX_DEPENDENTS:
-                    return [*names]
-        return [*names]
+                    return list(names)
+        return list(names)
+
+    def _lost_services(
+        self, workload: str, down: Collection[str], also_down: Collection[str]
+    ) -> list[str]:
+        """Returns the Services of a workload of which all backends are down."""
+        lost = []
+        for service in self._services.get(workload, ()):
+            if all(backend in down or backend in also_down for backend in self.backends[service]):
+                lost.append(service)
+        return lost
+
+    def _edges_to(self, targets: Iterable[str]) -> Iterator[Edge]:
+        for target in targets:
+            yield from self._incoming.get(target, ())
+
+
+def _edge_from(row: Any) -> Edge:
+    return Edge(**{key: row[key] for key in Edge.__match_args__})
+
+
+def _is_valid(edge: Edge) -> bool:
+    """Whether the fields of an edge from a file have their declared types."""
+    return (
+        edge.source in _SOURCES
+        and edge.need in _NEEDS
+        and type(edge.port) is int
+        and all(isinstance(text, str) for text in (edge.caller, edge.target, edge.detail))
+    )

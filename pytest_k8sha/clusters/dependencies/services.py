@@ -22,19 +22,22 @@ class Services:
     """The Services of a cluster."""
 
     def __init__(self, services: Iterable[Object]) -> None:
-        self.specs = {
-            (s["metadata"]["namespace"], s["metadata"]["name"]): s.get("spec") or {}
-            for s in services
-        }
+        self.specs: dict[tuple[str, str], Object] = {}
+        for service in services:
+            metadata = service["metadata"]
+            self.specs[metadata["namespace"], metadata["name"]] = service.get("spec") or {}
+
         self._namespaces = {namespace for namespace, _ in self.specs}
-        self._by_ip = {
-            ip: key
-            for key, spec in self.specs.items()
-            for ip in spec.get("clusterIPs") or [spec.get("clusterIP")]
-        }
+        self._by_ip: dict[str | None, tuple[str, str]] = {}
+        for key, spec in self.specs.items():
+            for ip in spec.get("clusterIPs") or [spec.get("clusterIP")]:
+                self._by_ip[ip] = key
 
     def resolve(self, address: Address, namespace: str, aliases: int = 3) -> tuple[str, int] | None:
-        """Returns the target and the port for a caller in ``namespace``. An ExternalName Service is followed."""
+        """Returns the target and the port for a caller in ``namespace``; None if the address names no target.
+
+        Up to ``aliases`` ExternalName Services are followed. The port is 0 if it is unknown.
+        """
         key = self._find(address.host, namespace)
         if key is None:
             if address.may_be_outside and self._is_outside(address.host):
@@ -42,48 +45,47 @@ class Services:
             return None
 
         spec = self.specs[key]
-        ports = [port.get("port") for port in spec.get("ports") or ()]
-        if spec.get("clusterIP") == "None":  # its clients connect to the pods
-            ports += [
-                port["targetPort"]
-                for port in spec.get("ports") or ()
-                if type(port.get("targetPort")) is int
-            ]
-        if not (address.is_certain or address.port in ports or (not ports and address.port > 1023)):
+        ports = _ports_of(spec)
+        # A word may equal the name of a Service by chance, so its port must confirm it.
+        has_plausible_port = address.port in ports if ports else address.port > 1023
+        if not address.is_certain and not has_plausible_port:
             return None
+
         if spec.get("type") == "ExternalName":
-            host = str(spec.get("externalName")).lower().rstrip(".")
-            alias = address._replace(host=host, is_certain=True, may_be_outside=True)
             if not aliases:
                 return None
+            host = str(spec.get("externalName")).lower().rstrip(".")
+            alias = address._replace(host=host, is_certain=True, may_be_outside=True)
             return self.resolve(alias, "", aliases - 1)
 
-        # Any port of its pods can be called.
-        is_open = address.port and spec.get("clusterIP") == "None"
-        port = (
-            address.port
-            if is_open or address.port in ports
-            else ports[0]
-            if len(set(ports)) == 1
-            else 0
-        )
-        return f"Service {key[0]}/{key[1]}", port
+        target = f"Service {key[0]}/{key[1]}"
+        # Any port of the pods of a headless Service can be called.
+        if address.port in ports or (address.port and _is_headless(spec)):
+            return target, address.port
+        if len(set(ports)) == 1:
+            return target, ports[0]
+        return target, 0
 
     def _find(self, host: str, namespace: str) -> tuple[str, str] | None:
+        """Returns the namespace and name of the Service that a host name or an IP address stands for."""
         name, is_qualified = _CLUSTER_SUFFIX.subn("", host)
         labels = name.split(".")
-        # Each is a key, and whether the name is that of one of its pods.
-        candidates = (
-            [((namespace, labels[-1]), len(labels) == 2)]
-            if len(labels) <= 2 and not is_qualified
-            else []
-        )
-        candidates += (
-            [((labels[-1], labels[-2]), len(labels) == 3)] if len(labels) in {2, 3} else []
-        )
-        for key, is_pod in sorted(candidates, key=lambda candidate: candidate[1]):
-            if key in self.specs and (not is_pod or self.specs[key].get("clusterIP") == "None"):
-                return key
+
+        service = None
+        pod_service = None  # only a headless Service gives names to its pods
+        if len(labels) == 1 and not is_qualified:  # SERVICE
+            service = (namespace, labels[0])
+        elif len(labels) == 2:  # SERVICE.NAMESPACE, or else POD.SERVICE
+            service = (labels[1], labels[0])
+            if not is_qualified:
+                pod_service = (namespace, labels[1])
+        elif len(labels) == 3:  # POD.SERVICE.NAMESPACE
+            pod_service = (labels[2], labels[1])
+
+        if service in self.specs:
+            return service
+        if pod_service in self.specs and _is_headless(self.specs[pod_service]):
+            return pod_service
         return self._by_ip.get(host)
 
     def _is_outside(self, host: str) -> bool:
@@ -101,3 +103,16 @@ class Services:
             return False
 
         return not (ip.is_loopback or ip.is_unspecified or ip.is_multicast)
+
+
+def _is_headless(spec: Object) -> bool:
+    return spec.get("clusterIP") == "None"
+
+
+def _ports_of(spec: Object) -> list[int]:
+    """Returns the ports to which the clients of a Service connect."""
+    entries = spec.get("ports") or ()
+    ports = [entry.get("port") for entry in entries]
+    if _is_headless(spec):  # its clients connect to the pods
+        ports += [entry["targetPort"] for entry in entries if type(entry.get("targetPort")) is int]
+    return ports

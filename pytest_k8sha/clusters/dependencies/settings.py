@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     ConfigMaps = Mapping[tuple[str, str], Mapping[str, str]]
     """The data by namespace and name."""
+    _Setting = tuple[Source, str, str, str]
 
 _VARIABLE = re.compile(r"\$\((\w+)\)|\$\{([\w.]+)(?::-?([^${}]*))?\}|\$([A-Z_][A-Z0-9_]*)")
 _MAX_VARIABLE = 2000
@@ -27,110 +28,122 @@ _NOT_SETTINGS = re.compile(
 
 def config_map_names(pod: Object) -> Iterator[str]:
     """Yields the ConfigMaps that a pod spec refers to."""
-    references: list[Any] = [
-        source for volume in pod.get("volumes") or () for source in _sources(volume)
-    ]
+    references: list[Any] = []
+    for volume in pod.get("volumes") or ():
+        references += _config_map_sources(volume)
+
     for container in _containers(pod):
-        references += [source.get("configMapRef") for source in container.get("envFrom") or ()]
-        references += [
-            (entry.get("valueFrom") or {}).get("configMapKeyRef")
-            for entry in container.get("env") or ()
-        ]
+        for source in container.get("envFrom") or ():
+            references.append(source.get("configMapRef"))
+        for entry in container.get("env") or ():
+            value_from = entry.get("valueFrom") or {}
+            references.append(value_from.get("configMapKeyRef"))
+
     return (reference.get("name", "") for reference in references if reference)
 
 
-def settings(
-    pod: Object, namespace: str, config_maps: ConfigMaps
-) -> Iterator[tuple[Source, str, str, str]]:
+def settings(pod: Object, namespace: str, config_maps: ConfigMaps) -> Iterator[_Setting]:
     """Yields the source and the detail of an edge, a key, and its text with the variables expanded."""
-    volumes = {volume.get("name"): _sources(volume) for volume in pod.get("volumes") or ()}
+    volumes = {
+        volume.get("name"): _config_map_sources(volume) for volume in pod.get("volumes") or ()
+    }
     for container in _containers(pod):
         environment = _environment(container, namespace, config_maps)
-        for name, value in environment.items():
-            port = (
-                environment.get(f"{name.removesuffix('HOST')}PORT", "")
-                if name.endswith("HOST")
-                else ""
-            )
-            yield (
-                "environment",
-                name,
-                name,
-                f"{value}:{port}" if port.isdigit() and ":" not in value else value,
-            )
+        for name in environment:
+            yield "environment", name, name, _value_with_port(name, environment)
 
         arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
         if arguments:
-            line = " ".join(
-                f";{item};" if len(item.split()) > 1 and item[0] != "-" else item
-                for item in map(str, arguments)
-            )
-            yield (
-                "arguments",
-                f"container {container['name']}",
-                "",
-                _expanded(line.replace(" ;", " ; "), environment),
-            )
+            line = _expanded(_command_line(arguments), environment)
+            yield "arguments", f"container {container['name']}", "", line
 
         for mount in container.get("volumeMounts") or ():
             for source in volumes.get(mount.get("name"), ()):
                 data = config_maps.get((namespace, source.get("name", "")), {})
-                paths = {item["key"]: item["path"] for item in source.get("items") or ()} or {
-                    key: key for key in data
-                }
-                for key, path in paths.items():
-                    is_mounted = key in data and f"{path}/".startswith(
-                        f"{mount.get('subPath') or path}/"
-                    )
-                    # A dashboard.
-                    if is_mounted and not _NOT_SETTINGS.search(key) and '"panels"' not in data[key]:
-                        name = "" if "." in key or "\n" in data[key].strip() else key
-                        yield (
-                            "configmap",
-                            f"{source['name']}/{key}",
-                            name,
-                            _expanded(data[key], environment),
-                        )
+                yield from _mounted_settings(mount, source, data, environment)
+
+
+def _value_with_port(name: str, environment: Mapping[str, str]) -> str:
+    """Returns a variable's value. That of ``DB_HOST`` gets the port in ``DB_PORT``."""
+    value = environment[name]
+    if not name.endswith("HOST") or ":" in value:
+        return value
+
+    port = environment.get(f"{name.removesuffix('HOST')}PORT", "")
+    return f"{value}:{port}" if port.isdigit() else value
+
+
+def _command_line(arguments: list[Any]) -> str:
+    """Joins arguments. One with several words, such as the script of ``sh -c``, becomes a command of its own."""
+    parts = []
+    for argument in map(str, arguments):
+        is_script = len(argument.split()) > 1 and not argument.startswith("-")
+        parts.append(f";{argument};" if is_script else argument)
+    return " ".join(parts).replace(" ;", " ; ")
+
+
+def _mounted_settings(
+    mount: Object, source: Object, data: Mapping[str, str], environment: Mapping[str, str]
+) -> Iterator[_Setting]:
+    """Yields the files of a ConfigMap that a mount shows, without documents, keys and dashboards."""
+    paths = {item["key"]: item["path"] for item in source.get("items") or ()}
+    if not paths:
+        paths = {key: key for key in data}
+
+    for key, path in paths.items():
+        mounted_path = mount.get("subPath") or path
+        if key not in data or not f"{path}/".startswith(f"{mounted_path}/"):
+            continue
+
+        text = data[key]
+        is_dashboard = '"panels"' in text
+        if is_dashboard or _NOT_SETTINGS.search(key):
+            continue
+
+        # The key of a single value says what the value means; the name of a file does not.
+        is_file = "." in key or "\n" in text.strip()
+        name = "" if is_file else key
+        yield "configmap", f"{source['name']}/{key}", name, _expanded(text, environment)
 
 
 def _containers(pod: Object) -> list[Object]:
     return [*(pod.get("initContainers") or ()), *(pod.get("containers") or ())]
 
 
-def _sources(volume: Object) -> list[Object]:
-    sources = [volume, *((volume.get("projected") or {}).get("sources") or ())]
+def _config_map_sources(volume: Object) -> list[Object]:
+    """Returns the references to ConfigMaps in a volume, which may be projected."""
+    projected = volume.get("projected") or {}
+    sources = [volume, *(projected.get("sources") or ())]
     return [source["configMap"] for source in sources if source.get("configMap")]
 
 
 def _environment(container: Object, namespace: str, config_maps: ConfigMaps) -> dict[str, str]:
-    def data(reference: Any) -> Mapping[str, str]:
+    """Returns a container's variables as the kubelet would set them. Secret and unknown values are `_UNKNOWN`."""
+
+    def data_of(reference: Any) -> Mapping[str, str]:
         if not reference:
             return {}
         return config_maps.get((namespace, reference.get("name", "")), {})
 
     environment: dict[str, str] = {}
     for source in container.get("envFrom") or ():
-        environment |= {
-            source.get("prefix", "") + key: text
-            for key, text in data(source.get("configMapRef")).items()
-        }
+        for key, text in data_of(source.get("configMapRef")).items():
+            environment[source.get("prefix", "") + key] = text
 
     for entry in container.get("env") or ():
-        source = entry.get("valueFrom") or {}
-        reference = source.get("configMapKeyRef")
+        name = entry["name"]
+        value_from = entry.get("valueFrom") or {}
+        reference = value_from.get("configMapKeyRef")
+        field = value_from.get("fieldRef") or {}
         if reference:
-            value = data(reference).get(
-                reference.get("key"), environment.get(entry["name"], _UNKNOWN)
-            )
-        elif source:
-            value = (
-                namespace
-                if (source.get("fieldRef") or {}).get("fieldPath") == "metadata.namespace"
-                else _UNKNOWN
-            )
+            earlier = environment.get(name, _UNKNOWN)
+            environment[name] = data_of(reference).get(reference.get("key"), earlier)
+        elif field.get("fieldPath") == "metadata.namespace":
+            environment[name] = namespace
+        elif value_from:
+            environment[name] = _UNKNOWN
         else:
-            value = _expanded(str(entry.get("value") or ""), environment)
-        environment[entry["name"]] = value
+            environment[name] = _expanded(str(entry.get("value") or ""), environment)
 
     return {name: _UNKNOWN if is_secret(name) else value for name, value in environment.items()}
 

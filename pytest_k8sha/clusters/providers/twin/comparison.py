@@ -1,4 +1,4 @@
-"""The positive control of a twin: after its controllers have run, it still equals the snapshot."""
+"""The positive control of a copy: after its controllers have run, it still equals the snapshot."""
 
 from __future__ import annotations
 
@@ -31,26 +31,32 @@ def differences(snapshot: ClusterSnapshot, client: Client, timeout: float) -> li
             read, what=f"the copy lists {resource}", timeout=timeout, accept=lambda _: True
         )
         expected = {summary["name"]: summary for summary in map(_summary, objects)}
-        staying = {name for name, summary in expected.items() if not summary["deleted"]}
-        present = {name for name in staying if name in actual and not actual[name]["deleted"]}
-        changes = {"missing": staying - present}
-        if resource in _EXACT:
-            changes["added"] = actual.keys() - expected.keys()
-            for label, field in (
-                ("replaced", "uid"),
-                ("on another node", "node"),
-                ("with other readiness", "ready"),
-            ):
-                changes[label] = {
-                    name
-                    for name in present
-                    if expected[name][field] not in (None, actual[name][field])
-                }
 
-        result += [
-            f"{resource} {label}: {listed(names)}" for label, names in changes.items() if names
-        ]
+        for change, names in _changes(expected, actual, exact=resource in _EXACT).items():
+            if names:
+                result.append(f"{resource} {change}: {listed(names)}")
     return result
+
+
+def _changes(
+    expected: dict[str, Object], actual: dict[str, Object], *, exact: bool
+) -> dict[str, set[str]]:
+    """Returns the names of the objects for each type of change. Without ``exact``, only missing objects count."""
+    staying = {name for name, summary in expected.items() if not summary["deleted"]}
+    kept = {name for name in staying if name in actual and not actual[name]["deleted"]}
+    if not exact:
+        return {"missing": staying - kept}
+
+    def differing_in(field: str) -> set[str]:
+        return {name for name in kept if expected[name][field] not in (None, actual[name][field])}
+
+    return {
+        "missing": staying - kept,
+        "added": actual.keys() - expected.keys(),
+        "replaced": differing_in("uid"),
+        "on another node": differing_in("node"),
+        "with other readiness": differing_in("ready"),
+    }
 
 
 def _summaries(client: Client, example: Object) -> dict[str, Object]:
@@ -62,12 +68,15 @@ def _summaries(client: Client, example: Object) -> dict[str, Object]:
 
 
 def _summary(obj: Object) -> Object:
+    """Returns the fields of an object that are compared."""
+    namespace = obj["metadata"].get("namespace")
+    name = f"{namespace}/{name_of(obj)}" if namespace else name_of(obj)
+    # A custom resource may have the kind Node too.
+    has_readiness = obj["kind"] in {"Pod", "Node"} and obj.get("apiVersion", "v1") == "v1"
     return {
-        "name": "/".join(filter(None, (obj["metadata"].get("namespace"), name_of(obj)))),
+        "name": name,
         "uid": obj["metadata"].get("uid"),
         "deleted": is_being_deleted(obj),
         "node": value_at(obj, "spec.nodeName") or "",
-        "ready": obj["kind"] in {"Pod", "Node"}
-        and obj.get("apiVersion", "v1") == "v1"
-        and is_ready(obj),
+        "ready": has_readiness and is_ready(obj),
     }

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, annotated
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
 
 HAD_WEBHOOK = "k8sha.dev/had-conversion-webhook"
 _ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -16,25 +20,31 @@ _ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fie
 def with_schemas(snapshot: ClusterSnapshot, groups: Collection[str]) -> ClusterSnapshot:
     """Keeps only the schemas of these API groups, or all for ``*``. Large ones take most of the time in which a copy
     starts, and only a write needs them."""
-    definitions = [
-        crd
-        if "*" in groups or crd["spec"]["group"] in groups
-        else {
-            **crd,
-            "spec": {
-                **crd["spec"],
-                "versions": [{**v, "schema": _ANY} for v in crd["spec"]["versions"]],
-            },
-        }
-        for crd in snapshot[DEFINITIONS]
-    ]
-    if not definitions:
+    if not snapshot[DEFINITIONS]:
         return snapshot
+
+    definitions = []
+    for definition in snapshot[DEFINITIONS]:
+        if "*" in groups or definition["spec"]["group"] in groups:
+            definitions.append(definition)
+        else:
+            definitions.append(_without_schema(definition))
+
     return replace(snapshot, objects={**snapshot.objects, DEFINITIONS: definitions})
 
 
+def _without_schema(definition: Object) -> Object:
+    """Returns the definition with a schema that accepts any object."""
+    spec = definition["spec"]
+    versions = [{**version, "schema": _ANY} for version in spec["versions"]]
+    return {**definition, "spec": {**spec, "versions": versions}}
+
+
 def remove_conversion(snapshot: ClusterSnapshot) -> None:
-    """The version that was read becomes the storage version, since the schema of another would prune its fields."""
+    """Removes the conversion webhooks from the snapshot's definitions.
+
+    The version that was read becomes the storage version, since the schema of another would prune its fields.
+    """
     for index, definition in enumerate(snapshot[DEFINITIONS]):
         if value_at(definition, "spec.conversion.strategy") != "Webhook":
             continue

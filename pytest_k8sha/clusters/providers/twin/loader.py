@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.clusters.providers.local import nodes
@@ -37,12 +38,20 @@ from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _LEASES = "leases.coordination.k8s.io"
-_Type = tuple[str, str, str, bool]
-"""A resource, its API version and kind, and whether it is namespaced."""
+
+
+class _Type(NamedTuple):
+    """What must match for an API server to serve the stored objects of a resource."""
+
+    resource: str
+    api_version: str
+    kind: str
+    namespaced: bool
 
 
 def load(
@@ -50,22 +59,16 @@ def load(
 ) -> tuple[ClusterSnapshot, list[str]]:
     """Fills the etcd of a cluster, and starts the API server and, with ``run``, the other components. Returns the part
     of the snapshot that was loaded, and how the cluster differs from it after its controllers have run."""
-    timeout = state.options["start_timeout"]
     client = nodes.connect(Path(state.kubeconfig), Path(state.place) / "config")
     store = Store(control_plane.etcd(state))
     faults = LocalProvider().faults(state)
-    # Only the running API server tells what it serves. That is nearly always the stable versions.
-    built_in = (
-        _types(snapshot, resource) for resource in snapshot.objects if is_built_in(resource)
-    )
-    assumed = _loadable(
-        snapshot, {t for types in built_in for t in types if re.search(r"\bv\d+$", t[1])}
-    )
+
+    # Only the running API server tells what it serves. That is nearly always the stable versions, so start with those,
+    # and start again only if the guess was wrong.
+    assumed = _loadable(snapshot, _stable_built_in_types(snapshot))
     _serve(assumed, state, client, run=run)
-    kinds = (k for k in client.discovery.kinds if "watch" in k.verbs and is_built_in(k.qualified))
-    snapshot = _loadable(
-        snapshot, {(k.qualified, k.api_version, k.kind, k.namespaced) for k in kinds}
-    )
+
+    snapshot = _loadable(snapshot, _served_built_in_types(client))
     if snapshot.objects.keys() != assumed.objects.keys():
         faults.kill(APISERVER)
         for resource in assumed.objects.keys() - snapshot.objects.keys():
@@ -74,6 +77,7 @@ def load(
 
     differences = []
     if run:
+        timeout = state.options["start_timeout"]
         eventually(
             lambda: store.put(REVISIONS, revisions.reencoded(snapshot, client)),
             what="the copy lists its workloads",
@@ -85,19 +89,36 @@ def load(
 
         pending = controllers.wait(snapshot, client, timeout)
         differences = comparison.differences(snapshot, client, timeout)
-        differences += [f"not reconciled: {gaps.listed(pending)}"] if pending else []
+        if pending:
+            differences.append(f"not reconciled: {gaps.listed(pending)}")
 
-    snapshot.notes += [
-        f"The copy differs from the source: {difference}." for difference in differences
-    ]
-    store.put(
-        "namespaces",
-        [origin.recorded(client.resource("v1", "Namespace").get(origin.NAMESPACE), snapshot)],
-    )
+    for difference in differences:
+        snapshot.notes.append(f"The copy differs from the source: {difference}.")
+
+    namespace = client.resource("v1", "Namespace").get(origin.NAMESPACE)
+    store.put("namespaces", [origin.recorded(namespace, snapshot)])
     return snapshot, differences
 
 
+def _stable_built_in_types(snapshot: ClusterSnapshot) -> set[_Type]:
+    """Returns the snapshot's built-in types that are neither alpha nor beta."""
+    types = set[_Type]()
+    for resource in snapshot.objects:
+        if is_built_in(resource):
+            types |= _types(snapshot, resource)
+    return {type_ for type_ in types if re.search(r"\bv\d+$", type_.api_version)}
+
+
+def _served_built_in_types(client: Client) -> set[_Type]:
+    return {
+        _Type(kind.qualified, kind.api_version, kind.kind, kind.namespaced)
+        for kind in client.discovery.kinds
+        if "watch" in kind.verbs and is_built_in(kind.qualified)
+    }
+
+
 def _serve(snapshot: ClusterSnapshot, state: ClusterState, client: Client, *, run: bool) -> None:
+    """Writes the objects directly to etcd, and then starts the API server."""
     store = Store(control_plane.etcd(state))
     adaptation = Adaptation(snapshot, state.options["toleration"])
     store.put(_LEASES, [controllers.ORPHAN])
@@ -123,31 +144,33 @@ def _serves(client: Client, snapshot: ClusterSnapshot) -> bool:
 
 def _types(snapshot: ClusterSnapshot, resource: str) -> set[_Type]:
     return {
-        (resource, o["apiVersion"], o["kind"], bool(o["metadata"].get("namespace")))
-        for o in snapshot[resource]
+        _Type(resource, obj["apiVersion"], obj["kind"], bool(obj["metadata"].get("namespace")))
+        for obj in snapshot[resource]
     }
 
 
-def _loadable(snapshot: ClusterSnapshot, served: set[_Type]) -> ClusterSnapshot:
-    """Moves the resources that the cluster cannot serve to ``unread``, and adds missing namespaces. ``served`` are the
-    built-in types."""
+def _custom_types(snapshot: ClusterSnapshot) -> Iterator[_Type]:
+    """Yields the types that the snapshot's CustomResourceDefinitions serve."""
     for definition in snapshot[DEFINITIONS]:
         name = name_of(definition)
+        if is_built_in(name) or condition(definition, "Established").get("status") == "False":
+            continue
+
         spec = definition["spec"]
-        if not is_built_in(name) and condition(definition, "Established").get("status") != "False":
-            versions = (
-                f"{spec['group']}/{version['name']}"
-                for version in spec["versions"]
-                if version.get("served")
-            )
-            served |= {
-                (name, version, spec["names"]["kind"], spec["scope"] == "Namespaced")
-                for version in versions
-            }
+        for version in spec["versions"]:
+            if version.get("served"):
+                api_version = f"{spec['group']}/{version['name']}"
+                yield _Type(name, api_version, spec["names"]["kind"], spec["scope"] == "Namespaced")
+
+
+def _loadable(snapshot: ClusterSnapshot, built_in: set[_Type]) -> ClusterSnapshot:
+    """Moves the resources that the cluster cannot serve to ``unread``, and adds missing namespaces. ``built_in`` are
+    the built-in types that it serves."""
+    served = built_in.union(_custom_types(snapshot))
 
     result = replace(snapshot, objects={}, unread=dict(snapshot.unread), notes=list(snapshot.notes))
     for resource, objects in snapshot.objects.items():
-        # One that is unavailable would block the deletion of every namespace.
+        # An APIService that is unavailable would block the deletion of every namespace.
         if resource == API_SERVICES:
             if any(value_at(obj, "spec.service") for obj in objects):
                 result.unread[resource] = "a copy has no aggregated APIs"
@@ -157,13 +180,17 @@ def _loadable(snapshot: ClusterSnapshot, served: set[_Type]) -> ClusterSnapshot:
         elif resource not in NOT_COPIED:
             result.objects[resource] = objects
 
-    used = {
-        obj["metadata"].get("namespace") for objects in result.objects.values() for obj in objects
-    }
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "spec": {"finalizers": ["kubernetes"]}}
-    missing = sorted(used - {None, "", *map(name_of, result["namespaces"])})
-    result.objects["namespaces"] = [
-        *result["namespaces"],
-        *({**namespace, "metadata": {"name": n}} for n in missing),
-    ]
+    result.objects["namespaces"] = [*result["namespaces"], *_missing_namespaces(result)]
     return result
+
+
+def _missing_namespaces(snapshot: ClusterSnapshot) -> list[Object]:
+    """Returns a Namespace for each that the objects are in, and that the snapshot lacks."""
+    used = set()
+    for objects in snapshot.objects.values():
+        used |= {obj["metadata"].get("namespace") for obj in objects}
+
+    existing = {name_of(namespace) for namespace in snapshot["namespaces"]}
+    missing = used - existing - {None, ""}
+    template = {"apiVersion": "v1", "kind": "Namespace", "spec": {"finalizers": ["kubernetes"]}}
+    return [{**template, "metadata": {"name": name}} for name in sorted(missing)]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, Field
 
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.local.commands import SERVICE_RANGE
 from pytest_k8sha.clusters.providers.local.options import LocalOptions, Words
 from pytest_k8sha.clusters.providers.twin.control_plane import ADMISSION_PLUGINS
@@ -21,7 +22,7 @@ _UNLIMITED = (
 _UNCACHED = "watch-cache-sizes=poddisruptionbudgets.policy#0,limitranges#0"
 """Eviction and admission list them, and a list waits up to 100 ms for the watch cache."""
 _NODES_PER_SECOND = 5
-"""Lengthens the timeout and the grace period of a large twin, which limits its heartbeats to about 25 a second."""
+"""Lengthens the timeout and the grace period of a large copy, which limits its heartbeats to about 25 a second."""
 
 
 class TwinOptions(BaseModel):
@@ -60,32 +61,45 @@ class TwinOptions(BaseModel):
     )
 
     def local(self, snapshot: ClusterSnapshot, *, rehearsal: bool = False) -> LocalOptions:
-        """A rehearsal needs no rate limits, and no endpoints, since it counts the pods of a Service itself."""
-        from pytest_k8sha.clusters.kube.objects import value_at
+        """Returns the options of the local cluster that holds a copy of the snapshot.
+
+        A rehearsal needs no rate limits, and no endpoints, since it counts the pods of a Service itself.
+        """
         from pytest_k8sha.clusters.providers.twin import controllers
 
-        size = len(snapshot["nodes"]) // _NODES_PER_SECOND
-        has_ipv6 = any(
-            "IPv6" in (value_at(service, "spec.ipFamilies") or ())
-            for service in snapshot["services"]
-        )
-        ranges = [f"service-cluster-ip-range={SERVICE_RANGE},fd00:10:96::/112"] if has_ipv6 else []
+        seconds_for_nodes = len(snapshot["nodes"]) // _NODES_PER_SECOND
+        node_grace = self.node_grace
+        if "node_grace" not in self.model_fields_set:
+            node_grace = min(600, max(20, seconds_for_nodes))
+
+        apiserver_args = []
+        if _has_ipv6_service(snapshot):
+            apiserver_args.append(f"service-cluster-ip-range={SERVICE_RANGE},fd00:10:96::/112")
+        if rehearsal:
+            apiserver_args += [*_UNLIMITED, _UNCACHED]
+
+        plugins_without_data = [
+            plugin for resource, plugin in ADMISSION_PLUGINS.items() if resource in snapshot.unread
+        ]
+        shared = self.model_dump(exclude={"kubeconfig", "snapshot", "controllers", "schemas"})
         return LocalOptions.model_validate(
             {
-                **self.model_dump(exclude={"kubeconfig", "snapshot", "controllers", "schemas"}),
+                **shared,
                 "nodes": 1,  # for KWOK; it is not created
-                "node_grace": self.node_grace
-                if "node_grace" in self.model_fields_set
-                else min(600, max(20, size)),
-                "start_timeout": min(3600, self.start_timeout + size),
+                "node_grace": node_grace,
+                "start_timeout": min(3600, self.start_timeout + seconds_for_nodes),
                 "leader_elect": False,
                 "audit": "none",
-                "admission_off": [
-                    name
-                    for resource, name in ADMISSION_PLUGINS.items()
-                    if resource in snapshot.unread
-                ],
-                "apiserver_args": [*ranges, *((*_UNLIMITED, _UNCACHED) if rehearsal else ())],
+                "admission_off": plugins_without_data,
+                "apiserver_args": apiserver_args,
                 "controller_manager_args": [controllers.flag(snapshot, endpoints=not rehearsal)],
             }
         )
+
+
+def _has_ipv6_service(snapshot: ClusterSnapshot) -> bool:
+    for service in snapshot["services"]:
+        families = value_at(service, "spec.ipFamilies") or ()
+        if "IPv6" in families:
+            return True
+    return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, name_of, value_at
@@ -24,78 +25,106 @@ _REDACTED_FIELD = re.compile(
 
 
 def unenforced(snapshot: ClusterSnapshot) -> dict[str, str]:
-    """The policies that deny in the source and only warn in a copy, each with the reason."""
-    return {
-        name_of(p): reason
-        for p in snapshot[POLICIES]
-        if (reason := annotations_of(p).get(NOT_ENFORCED))
-    }
+    """Returns the policies that deny in the source and only warn in a copy, each with the reason."""
+    reasons = {}
+    for policy in snapshot[POLICIES]:
+        reason = annotations_of(policy).get(NOT_ENFORCED)
+        if reason:
+            reasons[name_of(policy)] = reason
+    return reasons
 
 
 def relax(snapshot: ClusterSnapshot) -> None:
-    """Replaces those policies and their bindings in the snapshot."""
-    denying = {b["spec"].get("policyName") for b in snapshot[BINDINGS] if _denies(b)}
+    """Changes the snapshot so that each policy that a copy cannot evaluate warns instead of denying."""
+    bindings = snapshot[BINDINGS]
+    denying = {binding["spec"].get("policyName") for binding in bindings if _denies(binding)}
     if not denying:
         return
 
-    annotations = {
-        key
-        for objects in snapshot.objects.values()
-        for obj in objects
-        for key, value in annotations_of(obj).items()
-        if PLACEHOLDER.fullmatch(value)
-    }
+    redacted_annotations = _redacted_annotations(snapshot)
     for index, policy in enumerate(snapshot[POLICIES]):
-        if name_of(policy) in denying and (reason := _reason(policy, snapshot, annotations)):
-            relaxed = {**policy, "spec": {**policy["spec"], "failurePolicy": "Ignore"}}
+        if name_of(policy) not in denying:
+            continue
+
+        reason = _why_not_evaluable(policy, snapshot, redacted_annotations)
+        if reason:
+            relaxed = _with_spec(policy, failurePolicy="Ignore")
             snapshot[POLICIES][index] = annotated(relaxed, {NOT_ENFORCED: reason})
 
-    names = unenforced(snapshot)
-    for index, binding in enumerate(snapshot[BINDINGS]):
-        if _denies(binding) and binding["spec"].get("policyName") in names:
-            snapshot[BINDINGS][index] = {
-                **binding,
-                "spec": {**binding["spec"], "validationActions": ["Warn"]},
-            }
+    relaxed_names = unenforced(snapshot)
+    for index, binding in enumerate(bindings):
+        if _denies(binding) and binding["spec"].get("policyName") in relaxed_names:
+            bindings[index] = _with_spec(binding, validationActions=["Warn"])
+
+
+def _with_spec(obj: Object, **fields: object) -> Object:
+    """Returns a changed copy, because the objects of a snapshot may share their parts."""
+    return {**obj, "spec": {**obj["spec"], **fields}}
+
+
+def _redacted_annotations(snapshot: ClusterSnapshot) -> set[str]:
+    """Returns the keys of the annotations that have a placeholder as their value on any object."""
+    keys = set()
+    for obj in chain.from_iterable(snapshot.objects.values()):
+        for key, value in annotations_of(obj).items():
+            if PLACEHOLDER.fullmatch(value):
+                keys.add(key)
+    return keys
 
 
 def _denies(binding: Object) -> bool:
     return "Deny" in (value_at(binding, "spec.validationActions") or ())
 
 
-def _reason(policy: Object, snapshot: ClusterSnapshot, redacted_annotations: set[str]) -> str:
+def _why_not_evaluable(
+    policy: Object, snapshot: ClusterSnapshot, redacted_annotations: set[str]
+) -> str:
+    """Returns what a policy reads that the snapshot lacks; empty if it lacks nothing.
+
+    The CEL expressions are not parsed. They are only searched for the names of redacted fields.
+    """
     spec = policy["spec"]
     parameters = spec.get("paramKind")
     if parameters and _lacks_values(snapshot, group_of(parameters), parameters["kind"]):
         return f"the values of its parameters ({parameters['kind']}) were not copied"
 
-    entries = (
-        entry
-        for key in ("validations", "variables", "matchConditions")
-        for entry in spec.get(key) or ()
-    )
-    code = " ".join(entry["expression"] for entry in entries)
+    code = _expressions(spec)
     if re.search(r"[.?'\"]env\b", code) and re.search(r"[.?'\"]value\b", code):
         return "it reads environment values, which were not copied"
 
     field = _REDACTED_FIELD.search(code)
     if field:
         return f"it reads {field[1]}, whose values were not copied"
-    if "annotations" in code and (
-        keys := redacted_annotations & {*re.findall(r"[\w./-]+", code), *re.findall(r"\w+", code)}
-    ):
-        return f"it reads the annotation {min(keys)}, whose value was not copied"
 
-    if "authorizer" in code and any(
-        resource.endswith(".rbac.authorization.k8s.io") for resource in snapshot.unread
-    ):
+    if "annotations" in code:
+        # A key is either quoted, as in annotations['a.io/b'], or selected, as in annotations.b.
+        words = re.findall(r"[\w./-]+", code) + re.findall(r"\w+", code)
+        keys = redacted_annotations.intersection(words)
+        if keys:
+            return f"it reads the annotation {min(keys)}, whose value was not copied"
+
+    lacks_rbac = any(name.endswith(".rbac.authorization.k8s.io") for name in snapshot.unread)
+    if "authorizer" in code and lacks_rbac:
         return "it checks permissions, which could not be read"
 
-    rules = value_at(spec, "matchConstraints.resourceRules") or ()
-    groups = {group for rule in rules for group in rule.get("apiGroups") or ()}
-    if ".spec" in code and groups and groups.isdisjoint({"*", *BUILT_IN_GROUPS}):
+    if ".spec" in code and _matches_only_custom_resources(spec):
         return "it reads custom resources, whose values were not copied"
     return ""
+
+
+def _expressions(spec: Object) -> str:
+    """Returns the CEL expressions that decide a policy's result, as one text."""
+    expressions = []
+    for key in ("validations", "variables", "matchConditions"):
+        expressions += [entry["expression"] for entry in spec.get(key) or ()]
+    return " ".join(expressions)
+
+
+def _matches_only_custom_resources(spec: Object) -> bool:
+    groups = set[str]()
+    for rule in value_at(spec, "matchConstraints.resourceRules") or ():
+        groups.update(rule.get("apiGroups") or ())
+    return bool(groups) and groups.isdisjoint({"*", *BUILT_IN_GROUPS})
 
 
 def _lacks_values(snapshot: ClusterSnapshot, group: str, kind: str) -> bool:

@@ -1,4 +1,8 @@
-"""Reads a snapshot of a cluster."""
+"""Reads a snapshot of a cluster: lists every resource that a copy needs, and redacts each object.
+
+A resource that cannot be listed goes into ``unread`` with the reason, from which `gaps` tells the user what the copy
+cannot know. A failure of the API server itself is an error, since the snapshot would be incomplete by chance.
+"""
 
 from __future__ import annotations
 
@@ -42,35 +46,52 @@ _FIRST = (
 
 
 def read(lists: Snapshot, source: str, *, with_map: bool = False) -> ClusterSnapshot:
-    """Sends only GET requests, and uses the lists that are already cached. The snapshot of a twin has the name,
-    version, time and unread resources of the twin's source.
+    """Returns a redacted snapshot of a cluster. Sends only GET requests, and uses the lists that are already cached.
+
+    The snapshot of a copy has the name, version, time and unread resources of the copy's source.
 
     Raises `EnvironmentFailure` if nodes or pods may not be listed, or if the API server fails. A resource that may not
     be listed is left out, and so is one whose aggregated API or conversion webhook is down.
     """
     try:
         snapshot = _read(lists, source)
-        snapshot.dependencies = declared_map(lists) if with_map else None
+        if with_map:
+            snapshot.dependencies = declared_map(lists)
     except RequestError as error:
-        cause, remedy = str(error), CONNECTION_REMEDY
+        cause = str(error)
+        remedy = CONNECTION_REMEDY
         if isinstance(error, ApiError):  # its message may quote an object
             cause = f"GET {error.path} was answered with {error.status} {error.reason}"
-            remedy = "log in to the cluster again" if error.status in {401, 403} else remedy
+            if error.status in {401, 403}:
+                remedy = "log in to the cluster again"
         raise EnvironmentFailure(f"{source} cannot be copied: {cause}", remedy=remedy) from error
+
     return snapshot
 
 
 def _read(lists: Snapshot, source: str) -> ClusterSnapshot:
     version = lists.client.get("/version")["gitVersion"]
-    discovery = lists.client.discovery
     snapshot = ClusterSnapshot(source, version, f"{clock.wall():%Y-%m-%dT%H:%M:%SZ}")
-    kinds = {kind.qualified: kind for kind in discovery.preferred if "list" in kind.verbs}
+    _read_resources(lists, source, snapshot)
+    _note_failed_discovery(lists, source, snapshot)
+
+    is_copy = origin.restore(snapshot)
+    if is_copy:
+        for resource, objects in snapshot.objects.items():
+            snapshot.objects[resource] = [adaptation.unmarked(obj) for obj in objects]
+
+    definitions.remove_conversion(snapshot)
+    policies.relax(snapshot)
+    return snapshot
+
+
+def _read_resources(lists: Snapshot, source: str, snapshot: ClusterSnapshot) -> None:
+    """Adds every resource that a copy needs. Raises `EnvironmentFailure` as soon as a required one is missing."""
+    preferred = lists.client.discovery.preferred
+    kinds = {kind.qualified: kind for kind in preferred if "list" in kind.verbs}
     for resource in dict.fromkeys([*_FIRST, *kinds]):
-        if (
-            resource in kinds
-            and resource not in NOT_COPIED
-            and not resource.endswith("metrics.k8s.io")
-        ):
+        is_copied = resource not in NOT_COPIED and not resource.endswith("metrics.k8s.io")
+        if resource in kinds and is_copied:
             _read_kind(lists, kinds[resource], snapshot)
 
         if resource in REQUIRED and resource not in snapshot.objects:
@@ -78,25 +99,22 @@ def _read(lists: Snapshot, source: str) -> ClusterSnapshot:
             problem = f"{source} cannot be copied: its {resource} cannot be listed ({reason})"
             raise EnvironmentFailure(problem, remedy=remedy_for(reason))
 
-    for group in dict.fromkeys(
-        group_version.partition("/")[0] for group_version in discovery.unavailable
-    ):
-        if group in BUILT_IN_GROUPS - discovery.groups:
+
+def _note_failed_discovery(lists: Snapshot, source: str, snapshot: ClusterSnapshot) -> None:
+    """Lists the API groups whose discovery failed as unread. Raises `EnvironmentFailure` if a built-in group is
+    missing altogether."""
+    discovery = lists.client.discovery
+    groups = [group_version.partition("/")[0] for group_version in discovery.unavailable]
+    for group in dict.fromkeys(groups):
+        if group in BUILT_IN_GROUPS and group not in discovery.groups:
             problem = f"{source} cannot be copied: the discovery of its API group {group} failed"
             raise EnvironmentFailure(problem, remedy=CONNECTION_REMEDY)
+
         snapshot.unread[f"*.{group}"] = "discovery failed"
-
-    if origin.restore(snapshot):
-        snapshot.objects = {
-            name: list(map(adaptation.unmarked, items)) for name, items in snapshot.objects.items()
-        }
-
-    definitions.remove_conversion(snapshot)
-    policies.relax(snapshot)
-    return snapshot
 
 
 def _read_kind(lists: Snapshot, kind: Kind, snapshot: ClusterSnapshot) -> None:
+    """Adds the objects of one kind to the snapshot, or else the reason why they were not read."""
     resource = kind.qualified
     if not is_built_in(resource):
         if DEFINITIONS in snapshot.objects and resource not in map(name_of, snapshot[DEFINITIONS]):
@@ -107,45 +125,46 @@ def _read_kind(lists: Snapshot, kind: Kind, snapshot: ClusterSnapshot) -> None:
             return
 
     try:
-        snapshot.objects[resource] = _list(lists, kind)
+        snapshot.objects[resource] = _list_redacted(lists, kind)
     except RecursionError:
         snapshot.unread[resource] = "an object is nested too deeply"
     except RequestError as error:
-        is_refused = (
-            isinstance(error, ApiError)
-            and error.status < 500
-            and error.status not in {401, 408, 410, 429}
-        )
-        if not is_refused and not _needs_another_server(kind, snapshot):
-            raise
-        if not is_refused:
+        if not _is_refusal(error):
+            if not _needs_another_server(kind, snapshot):
+                raise
             lists.client.get("/version")  # raises if the API server itself is lost
 
-        # Without the server's message: that of a conversion webhook may quote an object.
-        reason = (
-            f"{error.status} {error.reason}".strip()
-            if isinstance(error, ApiError)
-            else "no response"
-        )
-        snapshot.unread[resource] = reason
+        if isinstance(error, ApiError):
+            # Without the server's message: that of a conversion webhook may quote an object.
+            snapshot.unread[resource] = f"{error.status} {error.reason}".strip()
+        else:
+            snapshot.unread[resource] = "no response"
+
+
+def _is_refusal(error: RequestError) -> bool:
+    """Whether a working server refused the list. An expired login or list, a timeout and throttling are failures."""
+    if not isinstance(error, ApiError):
+        return False
+    return error.status < 500 and error.status not in {401, 408, 410, 429}
 
 
 def _needs_another_server(kind: Kind, snapshot: ClusterSnapshot) -> bool:
     """Whether the API group may depend on a conversion webhook or an aggregated API server."""
     if is_built_in(kind.qualified):
         return False
-    of_group = (
-        definition
-        for definition in snapshot[DEFINITIONS]
-        if definition["spec"]["group"] == kind.group
-    )
-    has_webhook = any(
-        value_at(definition, "spec.conversion.strategy") == "Webhook" for definition in of_group
-    )
-    return has_webhook or DEFINITIONS not in snapshot.objects
+    if DEFINITIONS not in snapshot.objects:
+        return True  # without the definitions, neither can be ruled out
+
+    for definition in snapshot[DEFINITIONS]:
+        has_webhook = value_at(definition, "spec.conversion.strategy") == "Webhook"
+        if definition["spec"]["group"] == kind.group and has_webhook:
+            return True
+    return False
 
 
-def _list(lists: Snapshot, kind: Kind) -> list[Object]:
+def _list_redacted(lists: Snapshot, kind: Kind) -> list[Object]:
+    """Lists one kind. Secrets, ConfigMaps, definitions and custom resources are redacted page by page, and do not enter
+    the cache."""
     objects = lists.cached(kind.api_version, kind.kind)
     if objects is None and is_built_in(kind.qualified) and kind.qualified not in _UNCACHED:
         objects = lists.list(kind.api_version, kind.kind)
@@ -158,8 +177,5 @@ def _list(lists: Snapshot, kind: Kind) -> list[Object]:
             redact({**obj, "apiVersion": kind.api_version, "kind": kind.kind}) for obj in page
         ]
 
-    return (
-        without_masking(lists.client)
-        .resource(kind.api_version, kind.kind)
-        .list(each_page=redact_page)
-    )
+    resource = without_masking(lists.client).resource(kind.api_version, kind.kind)
+    return resource.list(each_page=redact_page)

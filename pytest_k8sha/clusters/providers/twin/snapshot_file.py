@@ -44,37 +44,50 @@ class _Header(BaseModel):
 
 
 def save(snapshot: ClusterSnapshot, path: Path) -> None:
-    """Replaces the file in one step, with mode 0600. Raises `OSError`, and `EnvironmentFailure` if `load` would
-    reject the file, for example for its size."""
-    header = {
-        "format": FORMAT,
-        "formatVersion": FORMAT_VERSION,
-        **{name: getattr(snapshot, name) for name in ("source", "version", "taken")},
-        "unread": {
-            resource: one_line(reason)[:_MAX_TEXT] for resource, reason in snapshot.unread.items()
-        },
-        "notes": [one_line(note)[:_MAX_TEXT] for note in snapshot.notes],
-        "resources": {resource: len(objects) for resource, objects in snapshot.objects.items()},
-        **({"dependencies": snapshot.dependencies.as_dict()} if snapshot.dependencies else {}),
-    }
+    """Writes a snapshot. Replaces the file in one step, with mode 0600.
+
+    Raises `OSError`, and `EnvironmentFailure` if `load` would reject the file, for example for its size.
+    """
+    header = _header_of(snapshot)
     with files.replacing(path) as part:
         with part.open("w", encoding="ascii") as file:
-            for objects in (
-                [header],
-                *(snapshot[resource] for resource in sorted(snapshot.objects)),
-            ):
-                file.writelines(json.dumps(obj, separators=(",", ":")) + "\n" for obj in objects)
+            file.write(_line(header))
+            for resource in sorted(snapshot.objects):
+                file.writelines(_line(obj) for obj in snapshot[resource])
 
         try:
             with _open(part) as parser:
                 parser.validate()
         except UsageError as error:
-            problem = (
-                f"the snapshot was not saved, since it could not be opened again ({error.problem})"
-            )
             raise EnvironmentFailure(
-                problem, remedy="use --cluster NAME=twin:CONTEXT, which needs no file"
+                f"the snapshot was not saved, since it could not be opened again ({error.problem})",
+                remedy="use --cluster NAME=twin:CONTEXT, which needs no file",
             ) from error
+
+
+def _header_of(snapshot: ClusterSnapshot) -> dict[str, Any]:
+    header = {
+        "format": FORMAT,
+        "formatVersion": FORMAT_VERSION,
+        "source": snapshot.source,
+        "version": snapshot.version,
+        "taken": snapshot.taken,
+        "unread": {resource: _text(reason) for resource, reason in snapshot.unread.items()},
+        "notes": [_text(note) for note in snapshot.notes],
+        "resources": {resource: len(objects) for resource, objects in snapshot.objects.items()},
+    }
+    if snapshot.dependencies:
+        header["dependencies"] = snapshot.dependencies.as_dict()
+    return header
+
+
+def _text(text: str) -> str:
+    """Returns a text in the form that `_Header` accepts."""
+    return one_line(text)[:_MAX_TEXT]
+
+
+def _line(value: object) -> str:
+    return json.dumps(value, separators=(",", ":")) + "\n"
 
 
 def check_header(path: Path) -> str:
@@ -84,28 +97,30 @@ def check_header(path: Path) -> str:
 
 
 def load(path: Path) -> ClusterSnapshot:
-    """Raises `UsageError`. The file is not trusted, so its objects are validated and redacted again."""
+    """Reads a snapshot. The file is not trusted, so its objects are validated and redacted again.
+
+    Raises `UsageError`.
+    """
     with _open(path) as parser, garbage_collection.paused():
         header = parser.header()
-        objects = {
-            resource: parser.objects(resource, count)
-            for resource, count in sorted(header.resources.items())
-        }
+        objects = {}
+        for resource, count in sorted(header.resources.items()):
+            objects[resource] = parser.objects(resource, count)
         parser.end()
 
     snapshot = ClusterSnapshot(
         header.source, header.version, header.taken, objects, header.unread, header.notes
     )
-    snapshot.dependencies = (
-        None if header.dependencies is None else DependencyMap.from_dict(header.dependencies)
-    )
+    if header.dependencies is not None:
+        snapshot.dependencies = DependencyMap.from_dict(header.dependencies)
+
     definitions.remove_conversion(snapshot)
     policies.relax(snapshot)
     return snapshot
 
 
 class _Parser:
-    """Its methods raise `ValueError`."""
+    """Reads and validates a snapshot file line by line. Its methods raise `ValueError`."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
@@ -200,7 +215,7 @@ def _open(path: Path) -> Iterator[_Parser]:
 
 
 def _cause(error: Exception) -> str:
-    """Never quotes a value: the file may be a kubeconfig that was given by mistake."""
+    """Describes a parse error. Never quotes a value: the file may be a kubeconfig that was given by mistake."""
     if isinstance(error, ValidationError):
         first = error.errors()[0]
         message = "a mapping is expected" if first["type"] == "model_type" else first["msg"]
