@@ -140,17 +140,23 @@ def check_words(requires: Iterable[str]) -> None:
 
 def remedy(requires: Iterable[str]) -> str | None:
     """Returns a remedy with a cluster spec that meets the requirements, or None if no provider can create one."""
-    real = "nodes:real" in requires
-    counts = [
-        match
-        for match in map(_AT_LEAST.fullmatch, requires)
-        if match and not (real and match[1] == "members")
-    ]
-    if not real and not counts:
+    needs_real_nodes = "nodes:real" in requires
+    options = []
+    for requirement in requires:
+        at_least = _AT_LEAST.fullmatch(requirement)
+        if not at_least:
+            continue
+
+        name, count = at_least.groups()
+        if not (needs_real_nodes and name == "members"):
+            options.append(f"{name}={count}")
+
+    if not needs_real_nodes and not options:
         return None
 
-    options = "".join(f",{match[1]}={match[2]}" for match in counts)
-    return f"NAME={'kind' if real else 'local'}{options} creates such a cluster"
+    provider = "kind" if needs_real_nodes else "local"
+    spec = ",".join([provider, *options])
+    return f"NAME={spec} creates such a cluster"
 
 
 def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:

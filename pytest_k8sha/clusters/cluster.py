@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.journalled_storage import JournalledStorage
 from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
+from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.kube.retries import Retries
 from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
 from pytest_k8sha.clusters.setup_verbs import SetupVerbs
@@ -180,9 +181,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         nodes = CoreV1Api(cluster.api_client).list_node().items
         """
         # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
-        return foreign_requests.observed(
-            kubeconfig.load(self.kubeconfig).connector(self._private)(), self.client
-        )
+        connect = kubeconfig.load(self.kubeconfig).connector(self._private)
+        return foreign_requests.observed(connect(), self.client)
 
     @cached_property
     def capabilities(self) -> Capabilities:
@@ -320,9 +320,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             and "can:approve" in self.capabilities.known
         ):
             try:
-                return self.client.with_certificate(*self._signed(name, groups), who=name)
+                certificate, key = self._request_certificate(name, groups)
+                return self.client.with_certificate(certificate, key, who=name)
             except WaitTimeout:
-                self._has_signer = False
+                self._has_signer = False  # so that the next user does not wait again
 
         # Users of a real cluster are always in this group; impersonation does not add it.
         return self.client.impersonate(name, (*groups, "system:authenticated"))
@@ -403,10 +404,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             values=values,
             client=self.client,
         )
-        return self._apply(replaced(objects, images) if images else objects, namespace)
+        if images:
+            objects = replaced(objects, images)
+        return self._apply(objects, namespace)
 
     def _default_namespace(self, explicit: str) -> str:
-        return explicit or (self.namespace if self.test_namespace else "default")
+        if explicit:
+            return explicit
+        return self.namespace if self.test_namespace else "default"
 
     def _apply(self, manifests: list[dict[str, Any]], namespace: str) -> list[Object]:
         self.node_images.load_named(manifests)
@@ -431,14 +436,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def _definitions_of(self, manifest: Mapping[str, Any]) -> list[Object]:
         """Returns the CustomResourceDefinition of an object's kind. It may have just been created: by these manifests,
         earlier ones, or another program."""
-        kind = manifest["apiVersion"].rpartition("/")[0], manifest["kind"]
+        kind = (group_of(manifest), manifest["kind"])
         with ApiError.suppress(403):
-            definitions = self.resource(
-                "apiextensions.k8s.io/v1", "CustomResourceDefinition"
-            ).list()
-            return [
-                d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind
-            ]
+            definitions = self.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+            return [crd for crd in definitions.list() if _defined_kind(crd) == kind]
         return []
 
     def await_kinds(self, definitions: Iterable[Mapping[str, Any]], timeout: float = 60.0) -> None:
@@ -449,10 +450,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         ``timeout`` is in seconds. Raises `WaitTimeout`.
         """
-        new_kinds = {
-            (definition["spec"]["group"], definition["spec"]["names"]["kind"])
-            for definition in definitions
-        }
+        new_kinds = {_defined_kind(definition) for definition in definitions}
 
         def served() -> bool:
             self.client.discovery.forget()
@@ -564,12 +562,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
         conditions = namespace_object.get("status", {}).get("conditions") or []
         messages = [c.get("message", "") for c in conditions if c.get("status") == "True"]
-        return (
-            "; ".join(filter(None, messages))
-            or f"finalizers {namespace_object.get('spec', {}).get('finalizers')}"
-        )
+        if any(messages):
+            return "; ".join(filter(None, messages))
 
-    def _signed(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
+        finalizers = namespace_object.get("spec", {}).get("finalizers")
+        return f"finalizers {finalizers}"
+
+    def _request_certificate(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
+        """Returns a certificate and its key, from a CertificateSigningRequest that the administrator approves."""
         from pytest_k8sha.clusters.kube.csr import signing_request
 
         key, request = signing_request(user, groups)
@@ -598,3 +598,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             csrs.delete(name)
 
         return base64.b64decode(signed).decode(), key
+
+
+def _defined_kind(definition: Mapping[str, Any]) -> tuple[str, str]:
+    """Returns the API group and the kind of a CustomResourceDefinition."""
+    return definition["spec"]["group"], definition["spec"]["names"]["kind"]

@@ -45,7 +45,8 @@ class Fleet(Mapping[str, Cluster]):
         broken = {}
         orders = {}
         for name, data in json.loads(folder.fleet_file.read_text())["clusters"].items():
-            entry = orders[name] = FleetEntry(**data)
+            entry = FleetEntry(**data)
+            orders[name] = entry
             if entry.problem:
                 broken[name] = entry.problem
                 continue
@@ -79,7 +80,8 @@ class Fleet(Mapping[str, Cluster]):
     def lose(self, name: str, problem: str) -> None:
         """Marks a cluster as ``broken``."""
         del self._clusters[name]
-        self.broken[name] = self.orders[name].problem = problem
+        self.broken[name] = problem
+        self.orders[name].problem = problem
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._clusters)
@@ -115,10 +117,7 @@ class FleetEntry:
         self.build = dict(build or {})
         self.restore = restore
         self.metadata_service = metadata_service
-        self.tenants = [
-            t if isinstance(t, TenantOrder) else TenantOrder.model_validate(t)
-            for t in tenants or []
-        ]
+        self.tenants = [TenantOrder.model_validate(tenant) for tenant in tenants or []]
 
     def as_dict(self) -> dict[str, object]:
         return {**vars(self), "tenants": [t.model_dump(mode="json") for t in self.tenants]}

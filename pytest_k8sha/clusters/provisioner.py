@@ -1,10 +1,15 @@
-"""Creates, keeps and deletes fleets. Clusters are created concurrently, and fail independently."""
+"""Creates, keeps and deletes fleets. Clusters are created concurrently, and fail independently.
+
+A run's clusters are created by `ClusterProvisioner.provide` and deleted by `dismiss`. The clusters of `k8sha up` are
+created by `keep` and deleted by `drop`; a run reuses one if its name and options match. Each cluster is journalled
+before it is created, so that `k8sha recover` finds it after a crash.
+"""
 
 from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sized
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
@@ -73,29 +78,21 @@ class ClusterProvisioner:
     def _create_all(
         self, folder: RunFolder, spec: FleetSpec, options: dict[str, Any], *, reuse: bool
     ) -> list[K8shaError]:
-        """Creates all clusters, and returns the errors of those that failed."""
-        entries: dict[str, FleetEntry] = {}
+        """Creates all clusters, writes ``fleet.json``, and returns the errors of the clusters that failed."""
         failures: list[K8shaError] = []
 
-        def one(name: str, order: ClusterOrder) -> FleetEntry:
-            entry = FleetEntry(
-                ceiling=order.ceiling,
-                apply=[str(p) for p in order.apply],
-                images=order.images,
-                build={image: str(folder) for image, folder in order.build.items()},
-                tenants=list(order.tenants),
-                restore=str(order.restore or ""),
-                metadata_service=order.metadata_service,
-            )
+        def provide_one(name: str, order: ClusterOrder) -> FleetEntry:
+            entry = _entry_for(order)
             try:
-                if reuse and (kept := self._matching_kept(name, order, options[name])):
+                state = self._matching_kept(name, order, options[name]) if reuse else None
+                if state:
                     self.progress(f"{name}: reusing the kept cluster")
-                    entry.place, entry.reused = kept.place, True
+                    entry.reused = True
                 else:
                     state = self._make(
                         name, order, options[name], folder.place(name), folder.journal, folder.owner
                     )
-                    entry.place = state.place
+                entry.place = state.place
             except UsageError:
                 raise
             except K8shaError as error:
@@ -103,15 +100,15 @@ class ClusterProvisioner:
                 entry.problem = str(error)
             return entry
 
-        with ThreadPoolExecutor(max_workers=max(1, len(spec.clusters))) as pool:
-            futures = {name: pool.submit(one, name, order) for name, order in spec.clusters.items()}
+        with _pool_for(spec.clusters) as pool:
+            futures = {
+                name: pool.submit(provide_one, name, order) for name, order in spec.clusters.items()
+            }
             try:
                 wait(futures.values())
-            finally:
-                for name, future in futures.items():
-                    entries[name] = future.result()
-                content = {"clusters": {name: entry.as_dict() for name, entry in entries.items()}}
-                files.write(folder.fleet_file, json.dumps(content))
+            finally:  # also after an interruption, because later tests use the clusters
+                entries = {name: future.result().as_dict() for name, future in futures.items()}
+                files.write(folder.fleet_file, json.dumps({"clusters": entries}))
         return failures
 
     def _make(
@@ -162,7 +159,7 @@ class ClusterProvisioner:
         if not folder.fleet_file.exists():
             return leftovers
 
-        def one(name: str, entry: FleetEntry) -> None:
+        def delete_one(name: str, entry: FleetEntry) -> None:
             if entry.problem or entry.reused:
                 return
             try:
@@ -170,11 +167,12 @@ class ClusterProvisioner:
             except (K8shaError, OSError) as error:
                 leftovers.append(Leftover(name, "cluster", str(error)))
 
-        data = json.loads(folder.fleet_file.read_text())["clusters"]
-        with ThreadPoolExecutor(max_workers=max(1, len(data))) as pool:
-            for future in [
-                pool.submit(one, name, FleetEntry(**entry)) for name, entry in data.items()
-            ]:
+        clusters = json.loads(folder.fleet_file.read_text())["clusters"]
+        with _pool_for(clusters) as pool:
+            futures = [
+                pool.submit(delete_one, name, FleetEntry(**data)) for name, data in clusters.items()
+            ]
+            for future in futures:
                 future.result()
         return leftovers
 
@@ -187,38 +185,40 @@ class ClusterProvisioner:
         options = {
             name: order.provider_options(self.registry) for name, order in spec.clusters.items()
         }
-
-        def provision(name: str, order: ClusterOrder) -> ClusterState:
-            folder = self.settings.fleets / name
-            folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with FileLock(self.settings.fleets / f"{name}.lock", timeout=LOCK_DEADLINE):
-                kept = self._matching_kept(name, order, options[name])
-                if kept:
-                    return kept
-                if folder.exists():
-                    if (folder / STATE_FILE).exists() and self._alive(folder):
-                        problem = "a kept cluster with this name has different options"
-                        raise UsageError(
-                            problem, value=name, remedy=commands.command("k8sha down {}", name)
-                        )
-                    self.drop(name)
-
-                folder.mkdir(mode=0o700)
-                journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
-                try:
-                    return self._make(name, order, options[name], folder, journal, None)
-                except K8shaError as error:
-                    if not _has_leftovers(error):
-                        shutil.rmtree(folder, ignore_errors=True)
-                    raise
-                finally:
-                    journal.close(clean=False)
-
-        with ThreadPoolExecutor(max_workers=max(1, len(spec.clusters))) as pool:
+        with _pool_for(spec.clusters) as pool:
             futures = {
-                name: pool.submit(provision, name, order) for name, order in spec.clusters.items()
+                name: pool.submit(self._keep_one, name, order, options[name])
+                for name, order in spec.clusters.items()
             }
             return {name: future.result() for name, future in futures.items()}
+
+    def _keep_one(self, name: str, order: ClusterOrder, options: Any) -> ClusterState:
+        folder = self.settings.fleets / name
+        folder.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with FileLock(self.settings.fleets / f"{name}.lock", timeout=LOCK_DEADLINE):
+            kept = self._matching_kept(name, order, options)
+            if kept:
+                return kept
+
+            if self._is_kept_and_running(name):
+                raise UsageError(
+                    "a kept cluster with this name has different options",
+                    value=name,
+                    remedy=commands.command("k8sha down {}", name),
+                )
+            if folder.exists():  # of a cluster that has stopped, or whose creation was killed
+                self.drop(name)
+
+            folder.mkdir(mode=0o700)
+            journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
+            try:
+                return self._make(name, order, options, folder, journal, owner=None)
+            except K8shaError as error:
+                if not _has_leftovers(error):
+                    shutil.rmtree(folder, ignore_errors=True)
+                raise
+            finally:
+                journal.close(clean=False)
 
     def kept(self) -> dict[str, ClusterState]:
         """Returns the kept clusters by name, including those that are no longer running."""
@@ -238,29 +238,31 @@ class ClusterProvisioner:
         folder = self.settings.fleets / name
         if not folder.exists():
             raise UsageError("no kept cluster has this name", value=name, allowed=self.kept())
-        self._delete(
-            ClusterState.load(folder)
-            if (folder / STATE_FILE).exists()
-            else unfinished_cluster(folder)
-        )
+
+        if (folder / STATE_FILE).exists():
+            self._delete(ClusterState.load(folder))
+        else:
+            self._delete(unfinished_cluster(folder))
         shutil.rmtree(folder, ignore_errors=True)
 
     def _delete(self, state: ClusterState) -> None:
         self.registry.get(state.provider).delete(state)
 
-    def _alive(self, folder: Path) -> bool:
-        return self.alive(ClusterState.load(folder))
+    def _is_kept_and_running(self, name: str) -> bool:
+        folder = self.settings.fleets / name
+        return (folder / STATE_FILE).exists() and self.alive(ClusterState.load(folder))
 
     def unlike(self, spec: FleetSpec) -> list[str]:
         """Returns the names in the spec for which a running kept cluster has other options."""
-        return [
-            name
-            for name, order in spec.clusters.items()
-            if order.provider != "context"
-            and (self.settings.fleets / name / STATE_FILE).exists()
-            and self._alive(self.settings.fleets / name)
-            and not self._matching_kept(name, order, order.provider_options(self.registry))
-        ]
+        names = []
+        for name, order in spec.clusters.items():
+            if order.provider == "context" or not self._is_kept_and_running(name):
+                continue
+
+            options = order.provider_options(self.registry)
+            if not self._matching_kept(name, order, options):
+                names.append(name)
+        return names
 
     def _matching_kept(self, name: str, order: ClusterOrder, options: Any) -> ClusterState | None:
         """Returns the kept cluster of this name if it is running and was created from the same spec."""
@@ -269,13 +271,33 @@ class ClusterProvisioner:
             return None
 
         state = ClusterState.load(folder)
-        matches = state.provider == order.provider and _same_options(state.options, options)
-        if matches and (
-            has_source := getattr(self.registry.get(order.provider), "has_source", None)
-        ):
-            matches = has_source(state, order.argument, options)
+        if state.provider != order.provider or not _same_options(state.options, options):
+            return None
 
-        return state if matches and self.alive(state) else None
+        # A copy must also be of the same source.
+        has_source = getattr(self.registry.get(order.provider), "has_source", None)
+        if has_source and not has_source(state, order.argument, options):
+            return None
+
+        return state if self.alive(state) else None
+
+
+def _entry_for(order: ClusterOrder) -> FleetEntry:
+    """Returns the parts of a cluster's spec that the other processes of the run need."""
+    return FleetEntry(
+        ceiling=order.ceiling,
+        apply=[str(path) for path in order.apply],
+        images=order.images,
+        build={image: str(folder) for image, folder in order.build.items()},
+        tenants=list(order.tenants),
+        restore=str(order.restore or ""),
+        metadata_service=order.metadata_service,
+    )
+
+
+def _pool_for(clusters: Sized) -> ThreadPoolExecutor:
+    """Returns a pool with one thread for each cluster."""
+    return ThreadPoolExecutor(max_workers=max(1, len(clusters)))
 
 
 def unfinished_cluster(folder: Path) -> ClusterState:

@@ -174,7 +174,7 @@ class ResilienceVerbs(Verbs):
         grace period.
         """
         with self._test().faults("kill") as faults:
-            return faults.kill(self._ready(reference, namespace), container)
+            return faults.kill(self._ready_workload(reference, namespace), container)
 
     def drain(self, reference: Reference, namespace: str = "", *, timeout: float = START) -> str:
         """Drains the worker with most of the workload's pods, and returns its name.
@@ -184,7 +184,7 @@ class ResilienceVerbs(Verbs):
         node = cluster.drain("deployment/shop")
         """
         with self._test().faults("drain") as faults:
-            return faults.drain(self._ready(reference, namespace), timeout)
+            return faults.drain(self._ready_workload(reference, namespace), timeout)
 
     def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops the worker with most of the workload's pods, and returns its name::
@@ -194,7 +194,7 @@ class ResilienceVerbs(Verbs):
         The node stays down until ``seconds`` after the cluster has noticed it.
         """
         with self._test().faults("lose_node") as faults:
-            return faults.lose_nodes(self._ready(reference, namespace), "node", seconds)
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "node", seconds)
 
     def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops all nodes of a zone, as `lose_node` stops one.
@@ -204,7 +204,7 @@ class ResilienceVerbs(Verbs):
         cluster.lose_zone("deployment/shop", seconds=5)
         """
         with self._test().faults("lose_zone") as faults:
-            return faults.lose_nodes(self._ready(reference, namespace), "zone", seconds)
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "zone", seconds)
 
     def lose_cluster(self, *, seconds: float = 5.0) -> None:
         """Freezes every process of a kind cluster for ``seconds``.
@@ -240,7 +240,7 @@ class ResilienceVerbs(Verbs):
         self.require_real_pods("flood")
         resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
         with self._test().faults("flood") as faults:
-            return faults.flood(self._ready(reference, namespace), resources, seconds)
+            return faults.flood(self._ready_workload(reference, namespace), resources, seconds)
 
     def break_calls(
         self, fault: str, *further: str, namespace: str = ""
@@ -300,7 +300,7 @@ class ResilienceVerbs(Verbs):
 
         self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
 
-    def _ready(self, reference: Reference, namespace: str) -> Object:
+    def _ready_workload(self, reference: Reference, namespace: str) -> Object:
         workload = self.wait(self.get(reference, namespace))  # a misspelt name is reported at once
         self.await_applied()
         return workload

@@ -257,59 +257,67 @@ def from_options(
     """Parses ``NAME=PROVIDER[:ARGUMENT][,key=value…]``. Raises `UsageError` for the first invalid option."""
     clusters: dict[str, ClusterOrder] = {}
     for text in options:
-        name, equals, rest = text.partition("=")
-        if not equals or not rest:
+        name, equals, description = text.partition("=")
+        if not equals or not description:
             problem = "a cluster is given as NAME=PROVIDER[:ARGUMENT][,key=value…]"
             raise UsageError(problem, value=text, remedy="e.g. east=local,nodes=3")
 
         if not NAME.fullmatch(name):
-            raise UsageError(
-                "a cluster's name must be a lower-case DNS label of at most 32 characters",
-                value=name,
-            )
+            problem = "a cluster's name must be a lower-case DNS label of at most 32 characters"
+            raise UsageError(problem, value=name)
 
         if name in clusters:
-            raise UsageError(
-                "two clusters have the same name",
-                value=name,
-                remedy="give each cluster a unique name",
-            )
+            problem = "two clusters have the same name"
+            raise UsageError(problem, value=name, remedy="give each cluster a unique name")
 
-        first, *pairs = rest.split(",")
-        provider, _, argument = first.partition(":")
-        data: dict[str, Any] = {"provider": provider, "argument": argument or None}
-        for pair in pairs:
-            key, sign, value = pair.partition("=")
-            if not sign or not key:
-                raise UsageError(
-                    f"cluster {name}: a key and a value are expected",
-                    value=pair,
-                    remedy="e.g. members=3",
-                )
-
-            if key in data:
-                reserved = {"provider", "argument"} & {key}
-                problem = "is not a valid key here" if reserved else "is given twice"
-                raise UsageError(f"cluster {name}: {key} {problem}", value=pair)
-
-            data[key] = value.split("+") if key in {"apply", "images"} else value
-            if key == "build":
-                data[key] = _builds(name, value)
-            if key == "tenants" and models:
-                data[key] = models.shorthand(value)
-
-        try:
-            order = ClusterOrder.model_validate(data)
-            order.provider_options(registry)
-        except ValidationError as error:
-            keys = {*ClusterOrder.model_fields, *registry.get(provider).options.model_fields}
-            allowed = keys - {"provider", "argument"}
-            problems = (
-                f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors()
-            )
-            raise UsageError(f"cluster {name}: {'; '.join(problems)}") from error
-        clusters[name] = order
+        data = _parse_description(name, description, models)
+        clusters[name] = _validate_option(name, data, registry)
     return FleetSpec(clusters=clusters)
+
+
+def _parse_description(name: str, description: str, models: Models | None) -> dict[str, Any]:
+    """Converts ``PROVIDER[:ARGUMENT][,key=value…]`` to the mapping that a fleet file would have."""
+    first, *pairs = description.split(",")
+    provider, _, argument = first.partition(":")
+    data: dict[str, Any] = {"provider": provider, "argument": argument or None}
+
+    for pair in pairs:
+        key, equals, value = pair.partition("=")
+        if not equals or not key:
+            problem = f"cluster {name}: a key and a value are expected"
+            raise UsageError(problem, value=pair, remedy="e.g. members=3")
+        if key in {"provider", "argument"}:
+            raise UsageError(f"cluster {name}: {key} is not a valid key here", value=pair)
+        if key in data:
+            raise UsageError(f"cluster {name}: {key} is given twice", value=pair)
+
+        if key in {"apply", "images"}:
+            data[key] = value.split("+")
+        elif key == "build":
+            data[key] = _builds(name, value)
+        elif key == "tenants" and models:
+            data[key] = models.shorthand(value)
+        else:
+            data[key] = value
+    return data
+
+
+def _validate_option(name: str, data: dict[str, Any], registry: Registry) -> ClusterOrder:
+    """Validates one cluster of the command line. Raises one `UsageError` that names all its invalid keys."""
+    try:
+        order = ClusterOrder.model_validate(data)
+        order.provider_options(registry)
+    except ValidationError as error:
+        provider_keys = registry.get(data["provider"]).options.model_fields
+        allowed = {*ClusterOrder.model_fields, *provider_keys} - {"provider", "argument"}
+
+        problems = []
+        for detail in error.errors():
+            field = ".".join(map(str, detail["loc"]))
+            problems.append(f"{field}: {_message(detail, allowed)}")
+        raise UsageError(f"cluster {name}: {'; '.join(problems)}") from error
+
+    return order
 
 
 def from_file(path: Path, registry: Registry, models: Models | None = None) -> FleetSpec:
@@ -334,43 +342,66 @@ def from_document(
     """Like `from_file`, but for an already parsed document of the file at ``path``."""
     document = Document(path, data, lines, list(parse_problems))
     spec = _validate(document, (), FleetSpec, data)
+
+    # The keys of providers and tenancy models are validated from the raw data, so that their errors are reported
+    # together with those above.
     model_options: dict[tuple[str, int], BaseModel] = {}
     clusters = data.get("clusters")
-    for name, raw in clusters.items() if isinstance(clusters, dict) else ():
-        if not NAME.fullmatch(str(name)):
-            document.report(("clusters", name), "is not a lower-case DNS label")
-        if not isinstance(raw, dict):
-            continue
-
-        try:
-            options = registry.get(str(raw.get("provider", "local"))).options
-        except UsageError as error:
-            document.report(("clusters", name, "provider"), str(error))
-            continue
-
-        _validate(document, ("clusters", name), options, raw, ClusterOrder.model_fields)
-        tenants = raw.get("tenants")
-        for i, tenant in enumerate(tenants if isinstance(tenants, list) else ()):
-            tenant_path = ("clusters", name, "tenants", i)
-            if not isinstance(tenant, dict):
-                continue
-
-            try:
-                model = (
-                    models.get(str(tenant.get("model", "namespace"))).options if models else NoKeys
-                )
-            except UsageError as error:
-                document.report((*tenant_path, "model"), str(error))
-                continue
-
-            keys = _validate(document, tenant_path, model, tenant, TenantOrder.model_fields)
-            if keys is not None:
-                model_options[str(name), i] = keys
+    if isinstance(clusters, dict):
+        for name, raw in clusters.items():
+            model_options |= _validate_cluster(document, name, raw, registry, models)
 
     if spec is not None:
         spec = FleetSpec.model_validate(data)  # again, with the original spelling restored
         _resolve_paths(spec, model_options, document)
     return document.result(spec)
+
+
+def _validate_cluster(
+    document: Document, name: Any, raw: Any, registry: Registry, models: Models | None
+) -> dict[tuple[str, int], BaseModel]:
+    """Validates the keys of a cluster's provider and of its tenants' models. Returns the latter, by the cluster's name
+    and the tenant's index."""
+    field = ("clusters", name)
+    if not NAME.fullmatch(str(name)):
+        document.report(field, "is not a lower-case DNS label")
+    if not isinstance(raw, dict):
+        return {}
+
+    try:
+        provider = registry.get(str(raw.get("provider", "local")))
+    except UsageError as error:
+        document.report((*field, "provider"), str(error))
+        return {}
+    _validate(document, field, provider.options, raw, ClusterOrder.model_fields)
+
+    tenants = raw.get("tenants")
+    if not isinstance(tenants, list):
+        return {}
+
+    model_options = {}
+    for index, tenant in enumerate(tenants):
+        options = _validate_tenant(document, (*field, "tenants", index), tenant, models)
+        if options is not None:
+            model_options[str(name), index] = options
+    return model_options
+
+
+def _validate_tenant(
+    document: Document, field: tuple[Any, ...], raw: Any, models: Models | None
+) -> BaseModel | None:
+    """Validates the keys of a tenant's model. Reports any errors, and then returns None."""
+    if not isinstance(raw, dict):
+        return None
+
+    model_name = str(raw.get("model", "namespace"))
+    try:
+        options = models.get(model_name).options if models else NoKeys
+    except UsageError as error:
+        document.report((*field, "model"), str(error))
+        return None
+
+    return _validate(document, field, options, raw, TenantOrder.model_fields)
 
 
 def _validate(
@@ -381,10 +412,13 @@ def _validate(
     common: Collection[str] = (),
 ) -> Model | None:
     """Validates the mapping at ``field`` without its ``common`` keys. Reports any errors, and then returns None."""
+
+    def parse() -> Model:
+        own_keys = {key: value for key, value in raw.items() if key not in common}
+        return model.model_validate(own_keys)
+
     instance, errors = validate(
-        lambda: model.model_validate(
-            {key: value for key, value in raw.items() if key not in common}
-        ),
+        parse,
         document.lines,
         describe=partial(_message, allowed={*common, *model.model_fields}),
     )

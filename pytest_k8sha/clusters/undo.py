@@ -1,6 +1,9 @@
 """Undo requests for faults that were injected with API requests. They are journalled before the fault is injected.
 
 If the run is killed, `k8sha recover` sends them, the newest fault first. They are idempotent.
+
+A fault calls `begin` before it changes anything, and `end` once it is undone. An entry that is still open in the
+journal is what the recovery undoes.
 """
 
 from __future__ import annotations

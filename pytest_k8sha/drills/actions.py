@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.manifests import in_order
 from pytest_k8sha.clusters.verbs import conditions
@@ -24,24 +24,27 @@ if TYPE_CHECKING:
 
 
 def apply(context: Context, step: Step, location: Location) -> Outcome:
+    """Applies the step's manifests."""
     cluster = context.environment.cluster(step.cluster)
     namespace = step.namespace or "default"
     source = context.drill.path.parent / (step.apply or "")
     manifests = context.drill.manifests[location]
-    # validation rendered it without the version and the APIs of the cluster.
+
+    # Render a package again: the validation did so without the version and the APIs of the cluster.
     package = package_format(source)
     if package:
-        manifests = in_order(
-            package.render(source, namespace, context.drill.spec.values, client=cluster.client)
+        rendered = package.render(
+            source, namespace, context.drill.spec.values, client=cluster.client
         )
+        manifests = in_order(rendered)
 
     objects = cluster.apply(manifests, namespace)
-    return Outcome(
-        f"{len(objects)} objects applied", Verdict.PASSED if objects else Verdict.INCONCLUSIVE
-    )
+    verdict = Verdict.PASSED if objects else Verdict.INCONCLUSIVE
+    return Outcome(f"{len(objects)} objects applied", verdict)
 
 
 def wait(context: Context, step: Step) -> Outcome:
+    """Waits for a time, for a condition of an object, or until the service is up."""
     if isinstance(step.wait, float):
         context.wait(lambda: False, step.wait)
         return Outcome(f"waited {text_of(step.wait)}")
@@ -73,58 +76,65 @@ def _await_object(context: Context, step: Step, condition: Condition) -> Outcome
 
 
 def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
-    """Accepts only samples from after the start of the step: older ones may precede the fault."""
-    start = clock.now()
-    holds = cast("bool | None", None)
+    """Waits until a query of the monitoring holds. The step is inconclusive if the query ends without data."""
+    start = clock.now()  # older samples may precede the fault
+    has_data = False
     state = ""
 
     def is_met() -> bool:
-        nonlocal holds, state
+        nonlocal has_data, state
         holds, state = query.observe(start)
+        has_data = holds is not None
         return bool(holds)
 
     if context.wait(is_met, step.timeout, interval=1.0):
         return Outcome(state)
 
-    return Outcome(
-        f"after {text_of(step.timeout)}: {state}",
-        Verdict.INCONCLUSIVE if holds is None else Verdict.FAILED,
-    )
+    verdict = Verdict.FAILED if has_data else Verdict.INCONCLUSIVE
+    return Outcome(f"after {text_of(step.timeout)}: {state}", verdict)
 
 
 def switch(context: Context, step: Step, member: str) -> Outcome:
+    """Makes ``member`` active through the failover mechanism. ``failback`` stands for the first member."""
     failover = context.environment.failover
     deadline = clock.Deadline(step.timeout)
     mechanism = failover.mechanism
     destination = failover.first if member == "failback" else member
-    if mechanism.status().active == destination:
-        return Outcome(f"{destination} is already active")
 
-    def order() -> bool:
+    def is_active() -> bool:
+        return mechanism.status().active == destination
+
+    def request_switch() -> bool:
         start = clock.now()
-        mechanism.failback() if member == "failback" else mechanism.switch(member)
+        if member == "failback":
+            mechanism.failback()
+        else:
+            mechanism.switch(member)
+
+        # A switch can interrupt the service, so the recovery from it is measured like that from a fault.
         fault = Fault(step.name, start, clock.now())
         if context.armed:
             context.monitor.faults.append(fault)
             context.fault = context.fault or fault
         return True
 
+    if is_active():
+        return Outcome(f"{destination} is already active")
+
     try:
         # A mechanism refuses until the member has caught up.
-        context.wait(order, deadline.left, interval=1.0)
+        context.wait(request_switch, deadline.left, interval=1.0)
     except WaitTimeout as error:
-        if isinstance(error.__cause__, SwitchRefused):
-            return Outcome(
-                f"the mechanism refused for {text_of(step.timeout)}: {error.last}", Verdict.FAILED
-            )
-        raise
+        if not isinstance(error.__cause__, SwitchRefused):
+            raise
+        summary = f"the mechanism refused for {text_of(step.timeout)}: {error.last}"
+        return Outcome(summary, Verdict.FAILED)
 
-    if context.wait(lambda: mechanism.status().active == destination, deadline.left, interval=0.5):
+    if context.wait(is_active, deadline.left, interval=0.5):
         return Outcome(f"{destination} is active")
 
-    return Outcome(
-        f"the mechanism accepted the command, but {destination} is not active", Verdict.FAILED
-    )
+    summary = f"the mechanism accepted the command, but {destination} is not active"
+    return Outcome(summary, Verdict.FAILED)
 
 
 def command(context: Context, step: Step, argv: list[str]) -> Outcome:
@@ -154,13 +164,16 @@ def command(context: Context, step: Step, argv: list[str]) -> Outcome:
     if not completed.code:
         return Outcome(summary)
 
-    output = context.recorder.redactor.text(completed.stderr.strip() or completed.stdout.strip())[
-        -300:
-    ]
-    return Outcome(f"{summary}: {output}" if output else summary, Verdict.FAILED)
+    output = completed.stderr.strip() or completed.stdout.strip()
+    # Redact before truncating: a cut secret would not be recognized.
+    tail = context.recorder.redactor.text(output)[-300:]
+    if tail:
+        summary = f"{summary}: {tail}"
+    return Outcome(summary, Verdict.FAILED)
 
 
 def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcome:
+    """Asks a person, and waits for `k8sha drill answer`."""
     person = getattr(context.drill.spec.people, prompt.by) if prompt.by else ""
     question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
     context.checkpoint.ask(question)
@@ -187,6 +200,7 @@ def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcom
 
 
 def notify(context: Context, step: Step, text: str, step_id: str) -> Outcome:
+    """Sends a message to the drill's receivers. A failed delivery is recorded as a deviation."""
     deliveries = context.notify("step", step.name, text)
     failures = [delivery for delivery in deliveries if delivery.error]
     for delivery in failures:

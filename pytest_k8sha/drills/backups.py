@@ -169,37 +169,38 @@ class Backups:
 
 
 def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: str) -> Outcome:
-    objects = {
-        key: obj
-        for key, obj in backup.objects.items()
-        if namespace in {"", key.name if key.kind == "Namespace" else key.namespace}
-        and not normalize.skipped(obj)
-    }
+    """Restores the objects of one namespace, or of all, and compares the cluster with the backup."""
+    objects = {}
+    for key, obj in backup.objects.items():
+        its_namespace = key.name if key.kind == "Namespace" else key.namespace
+        if namespace in {"", its_namespace} and not normalize.skipped(obj):
+            objects[key] = obj
+
     if not objects:
-        return Outcome(
-            f"the backup holds no object of {namespace or 'any namespace'}", Verdict.FAILED
-        )
+        summary = f"the backup holds no object of {namespace or 'any namespace'}"
+        return Outcome(summary, Verdict.FAILED)
 
     # The cluster outlives the drill, which removes the objects that carry its label.
     if cluster.guard.journal:
         existing, _ = manifests.inventory(cluster)
-        objects = {
-            key: obj if key in existing else cluster.guard.stamp(obj)
-            for key, obj in objects.items()
-        }
+        for key, obj in objects.items():
+            if key not in existing:
+                objects[key] = cluster.guard.stamp(obj)
 
     restored = restore_manifests(replace(backup, objects=objects), cluster)
     comparison = completeness.compare(objects, *manifests.inventory(cluster))
     comparison.doubt(restored.unanswered)
+
     counts = comparison.counts
     classes = completeness.Class
     summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
     details = {str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)}
+
+    # The summary names only the first object that is not equal.
     for name in completeness.FAILING:
         for key, reason in comparison.of(name).items():
             verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
-            return Outcome(
-                f"{summary}; {key} is {name}: {restored.refused.get(key, reason)}", verdict, details
-            )
+            cause = restored.refused.get(key, reason)
+            return Outcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
 
     return Outcome(summary, details=details)

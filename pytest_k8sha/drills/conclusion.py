@@ -15,10 +15,13 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import (
     End,
     Objective,
     Status,
+    Step,
 )
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
+
+    _Severity = Literal["low", "medium", "high"]
 
 DUE_DAYS = {"high": 30, "medium": 60, "low": 90}
 
@@ -98,51 +101,32 @@ def conclude(
     """Returns the drill's result. It passes if it completed and every step and objective passed. A failed setup or
     initial steady-state step makes it inconclusive. Rollbacks, notifications, the teardown, and an unknown standby
     class that the BIA does not declare do not affect the verdict."""
-    owner = result.plan.people.owner or result.plan.people.operator
-    findings = list[Finding]()
+    steps = [step for step in result.steps.values() if _affects_verdict(step)]
+    all_passed = all(step.verdict is Verdict.PASSED for step in steps)
+    finished = status == "completed" and not reason and all_passed
 
-    def add(subject: str, text: str, severity: Literal["low", "medium", "high"]) -> None:
-        due = result.started.date() + timedelta(days=DUE_DAYS[severity])
-        findings.append(
-            Finding(subject=subject, text=text, severity=severity, owner=owner, due=due)
-        )
-
-    steps = [
-        step for step in result.steps.values() if step.phase != "rollback" and step.kind != "notify"
-    ]
-    steps = [
-        step for step in steps if (step.kind, step.verdict) != ("standby", Verdict.NOT_EVALUATED)
-    ]
-    finished = (
-        status == "completed"
-        and not reason
-        and all(step.verdict is Verdict.PASSED for step in steps)
-    )
-    for name, objective in result.objectives.items():
-        if objective.verdict is Verdict.FAILED:
-            add(name, f"objective missed: {describe(objective)}", "high")
-        elif objective.verdict is not Verdict.PASSED and finished:
-            add(name, f"objective not verified: {describe(objective)}", "medium")
-
+    findings = list(_objective_findings(result, finished=finished))
     for step in steps:
-        if step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
-            failed = step.verdict is Verdict.FAILED and step.phase != "before"
-            add(
-                step.name,
-                f"step {step.id} ({step.name}): {step.summary}",
-                "high" if failed else "medium",
-            )
-
+        if step.verdict is Verdict.FAILED and step.phase != "before":
+            findings.append(_step_finding(result, step, "high"))
+        elif step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+            findings.append(_step_finding(result, step, "medium"))
     findings.sort(key=lambda finding: finding.severity != "high")
+
     if findings and findings[0].severity == "high":
         verdict = Verdict.FAILED
+    elif finished and not findings:
+        verdict = Verdict.PASSED
     else:
-        verdict = Verdict.PASSED if finished and not findings else Verdict.INCONCLUSIVE
+        verdict = Verdict.INCONCLUSIVE
 
-    reason = "; ".join(filter(None, [reason, *(finding.text for finding in findings[:1])]))
+    if findings:
+        reason = f"{reason}; {findings[0].text}" if reason else findings[0].text
+
+    # These are added last, so that they change neither the verdict nor its reason.
     for step in result.steps.values():
         if step.phase == "rollback" and step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
-            add(step.name, f"step {step.id} ({step.name}): {step.summary}", "high")
+            findings.append(_step_finding(result, step, "high"))
 
     return End(
         status=status,
@@ -151,3 +135,29 @@ def conclude(
         findings=tuple(findings),
         leftovers=tuple(leftovers),
     )
+
+
+def _affects_verdict(step: Step) -> bool:
+    if step.phase == "rollback" or step.kind == "notify":
+        return False
+    return not (step.kind == "standby" and step.verdict is Verdict.NOT_EVALUATED)
+
+
+def _objective_findings(result: DrillResult, *, finished: bool) -> Iterator[Finding]:
+    """Yields a finding for each missed objective, and in a ``finished`` drill for each that was not verified."""
+    for name, objective in result.objectives.items():
+        if objective.verdict is Verdict.FAILED:
+            yield _finding(result, name, f"objective missed: {describe(objective)}", "high")
+        elif objective.verdict is not Verdict.PASSED and finished:
+            yield _finding(result, name, f"objective not verified: {describe(objective)}", "medium")
+
+
+def _step_finding(result: DrillResult, step: Step, severity: _Severity) -> Finding:
+    return _finding(result, step.name, f"step {step.id} ({step.name}): {step.summary}", severity)
+
+
+def _finding(result: DrillResult, subject: str, text: str, severity: _Severity) -> Finding:
+    """Returns a finding with an owner, and a due date that depends on its severity."""
+    owner = result.plan.people.owner or result.plan.people.operator
+    due = result.started.date() + timedelta(days=DUE_DAYS[severity])
+    return Finding(subject=subject, text=text, severity=severity, owner=owner, due=due)

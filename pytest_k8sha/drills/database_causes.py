@@ -23,16 +23,16 @@ MAX_AGE = 15.0
 
 def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause | None:
     """Returns the cause if no member is a primary. ``members`` has the status of each, or why it is not known."""
-    if any(isinstance(status, Status) and status.primary for status in members.values()):
-        return None
+    parts = ["no member reports that it is the primary"]
+    for member, status in sorted(members.items()):
+        if not isinstance(status, Status):
+            parts.append(f"{member} could not be asked ({status[:150]})")
+        elif status.primary:
+            return None
+        else:
+            parts.append(f"{member} is a replica")
 
-    states = [
-        f"{member} is a replica"
-        if isinstance(status, Status)
-        else f"{member} could not be asked ({status[:150]})"
-        for member, status in sorted(members.items())
-    ]
-    message = "; ".join(["no member reports that it is the primary", *states])
+    message = "; ".join(parts)
     remedy = "check that a replica may be promoted, and that the failover mechanism is running and has its quorum"
     return Cause(reason="NoPrimary", subject=str(database), message=message, remedy=remedy)
 

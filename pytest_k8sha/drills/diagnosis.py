@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
@@ -29,9 +29,14 @@ if TYPE_CHECKING:
 
 BUDGET = 3.0
 """Seconds for the requests to one cluster."""
-NAMESPACES, CAUSES, TEXT = 4, 12, 600
-"""The maximum number of namespaces to read on a cluster, of causes, and of characters in a text."""
+NAMESPACES = 4
+"""The maximum number of namespaces to read on a cluster."""
+CAUSES = 12
+"""The maximum number of causes in a diagnosis."""
+TEXT = 600
+"""The maximum number of characters in a text."""
 
+_WORKLOAD_KINDS = {"deployment": "Deployment", "statefulset": "StatefulSet"}
 _SERVICE_URL = re.compile(r"://[a-z0-9-]+\.([a-z0-9-]+)\.svc\b")
 
 
@@ -39,36 +44,33 @@ def diagnose(context: Context) -> Diagnosis:
     """Returns the causes that are visible now, redacted. Only reads; what cannot be read is listed as ``unread``."""
     search = _Search(context)
     time = context.recorder.wall()
-    causes = list(search.failover())
-    spec = context.drill.spec
-    drill = context.drill
-    probed_clusters = {
-        drill.cluster_name(client.cluster) for client in (spec.probe, spec.ledger) if client
-    }
-    for name, cluster in context.environment.clusters.items():
-        if probed_clusters & {"", name}:
-            label = {"cluster": name} if len(drill.clusters) > 1 else {}
-            causes += [cause.model_copy(update=label) for cause in search.cluster(cluster)]
 
+    causes = [*search.failover(), *search.clusters()]
     if len(causes) > CAUSES:
         search.unread.append(f"{len(causes) - CAUSES} more causes were omitted")
 
     def clean(text: str) -> str:
-        # A cut secret would not be recognized.
-        text = one_line(search.masks.text(context.recorder.redactor.text(text)))
+        # Redact before truncating: a cut secret would not be recognized.
+        text = context.recorder.redactor.text(text)
+        text = one_line(search.masks.text(text))
         return text if len(text) <= TEXT else f"{text[: TEXT - 1]}…"
+
+    cleaned_causes = []
+    for cause in causes[:CAUSES]:
+        fields = {name: clean(text) for name, text in cause}
+        cleaned_causes.append(Cause(**fields))
 
     return Diagnosis(
         time=time,
-        causes=tuple(
-            Cause(**{key: clean(text) for key, text in cause}) for cause in causes[:CAUSES]
-        ),
+        causes=tuple(cleaned_causes),
         searched=tuple(map(clean, search.searched)),
         unread=tuple(map(clean, search.unread)),
     )
 
 
 class _Search:
+    """One search for causes. ``searched`` lists where it looked, and ``unread`` what it could not read."""
+
     def __init__(self, context: Context) -> None:
         self._context = context
         self._environment = context.environment
@@ -78,6 +80,7 @@ class _Search:
         self.unread: list[str] = []
 
     def failover(self) -> Iterator[Cause]:
+        """Yields a cause if the mechanism did not fail over, or did so without effect."""
         if "failover" not in vars(self._environment):  # no step uses the mechanism
             return
 
@@ -90,9 +93,8 @@ class _Search:
             return
 
         self.searched.append("the failover mechanism")
-        if status.active in {
-            experiment.cluster.name for experiment in self._context.experiments.copy()
-        }:
+        faulty = {experiment.cluster.name for experiment in self._context.experiments.copy()}
+        if status.active in faulty:
             details = [
                 f"it did not fail over: {status.active} is still active despite the fault",
                 "" if status.ready else "no standby is ready",
@@ -117,12 +119,27 @@ class _Search:
                 reason="FailoverIneffective", subject=subject, message=message, remedy=remedy
             )
 
-    def cluster(self, cluster: Cluster) -> list[Cause]:
+    def clusters(self) -> Iterator[Cause]:
+        """Yields the causes on the clusters of the probe and the ledger; on all if one of them names no cluster."""
+        drill = self._context.drill
+        clients = [client for client in (self._spec.probe, self._spec.ledger) if client]
+        probed = {drill.cluster_name(client.cluster) for client in clients}
+        for name, cluster in self._environment.clusters.items():
+            if name not in probed and "" not in probed:
+                continue
+
+            label = {"cluster": name} if len(drill.clusters) > 1 else {}
+            for cause in self._cluster_causes(cluster):
+                yield cause.model_copy(update=label)
+
+    def _cluster_causes(self, cluster: Cluster) -> list[Cause]:
         reader = Reader(cluster, clock.Deadline(BUDGET), self.masks)
         self.searched.append(f"the control plane of {cluster.name}")
         stopped = {
             node for name, node in self._environment.stopped_nodes.copy() if name == cluster.name
         }
+
+        # The list of nodes also shows whether the control plane works.
         try:
             listed = reader.get("/api/v1/nodes", limit=OBJECTS)
             nodes = Nodes(listed["items"], stopped, complete=not listed["metadata"].get("continue"))
@@ -132,19 +149,22 @@ class _Search:
             reader.missing.append(f"nodes: {error}")
             nodes = Nodes([], stopped, complete=False)
 
-        names = self._namespaces(reader)
-        causes = [
-            cause for name in names[:NAMESPACES] for cause in self._namespace(reader, name, nodes)
-        ]
-        causes = self._databases(reader, names[:NAMESPACES]) + causes
+        names = self._likely_namespaces(reader)
+        in_namespaces = []
+        for name in names[:NAMESPACES]:
+            in_namespaces += self._namespace_causes(reader, name, nodes)
+        in_databases = self._database_causes(reader, names[:NAMESPACES])
+
         if len(names) > NAMESPACES:
             reader.missing.append(f"{len(names) - NAMESPACES} more namespaces")
-
         self.unread += [f"{cluster.name}: {line}" for line in reader.missing]
-        return causes
+        return in_databases + in_namespaces
 
-    def _databases(self, reader: Reader, namespaces: list[str]) -> list[Cause]:
-        """A database ledger already knows what each member says. Without one, the members are asked."""
+    def _database_causes(self, reader: Reader, namespaces: list[str]) -> list[Cause]:
+        """Returns a cause for each database without a primary.
+
+        A database ledger already knows what each member says. Without one, the members are asked.
+        """
         ledger = self._spec.ledger
         writes = self._context.monitor.writes
         name = reader.cluster.name
@@ -153,11 +173,9 @@ class _Search:
                 return []
 
             self.searched.append(str(writes.store))
-            return [
-                cause
-                for shard in writes.store.shards
-                if (cause := no_primary(shard.database, shard.members()))
-            ]
+            causes = [no_primary(shard.database, shard.members()) for shard in writes.store.shards]
+            return [cause for cause in causes if cause]
+
         if reader.cluster.ceiling < Impact.DISRUPT or (self._spec.probe and self._spec.probe.ready):
             return []
 
@@ -166,66 +184,61 @@ class _Search:
         reader.missing += result.unread
         return result.causes
 
-    def _namespaces(self, reader: Reader) -> list[str]:
+    def _likely_namespaces(self, reader: Reader) -> list[str]:
         """Returns the namespaces that the service may run in, the most likely first."""
         probe = self._spec.probe
         ledger = self._spec.ledger
-        drill = self._context.drill
         if probe and probe.ready and not ledger:
             return [probe.namespace or "default"]
 
         clients = [client for client in (probe, ledger) if client and not client.api]
         if not clients:
-            return []
+            return []  # the service under test is the Kubernetes API itself
 
-        names = [
-            name
-            for client in clients
-            for name in (*_SERVICE_URL.findall(client.url), client.namespace)
-        ]
-        names += [probe.namespace or "default"] if probe and probe.ready else []
-        names += (
-            [ledger.namespace or "default"] if ledger and (ledger.database or ledger.store) else []
-        )
-        names += [step.namespace for _, step in walk(self._spec)]
-        names += [
-            target.namespace
-            for run in self._context.experiments.copy()
-            for target in run.report.targets
-        ]
-        names += [
-            obj["metadata"].get("namespace", "")
-            for objects in drill.manifests.values()
-            for obj in objects
-        ]
-        return list(dict.fromkeys(filter(None, names))) or self._with_pending_pods(reader)
+        names = []
+        for client in clients:
+            names += _SERVICE_URL.findall(client.url)
+            names.append(client.namespace)
+        if probe and probe.ready:
+            names.append(probe.namespace or "default")
+        if ledger and (ledger.database or ledger.store):
+            names.append(ledger.namespace or "default")
+        names += self._namespaces_of_steps()
+
+        distinct = [name for name in dict.fromkeys(names) if name]
+        return distinct or self._with_pending_pods(reader)
+
+    def _namespaces_of_steps(self) -> list[str]:
+        """Returns the namespaces of the steps, of the targets of active faults, and of the applied manifests."""
+        names = [step.namespace for _, step in walk(self._spec)]
+        for experiment in self._context.experiments.copy():
+            names += [target.namespace for target in experiment.report.targets]
+        for objects in self._context.drill.manifests.values():
+            names += [obj["metadata"].get("namespace", "") for obj in objects]
+        return names
 
     def _with_pending_pods(self, reader: Reader) -> list[str]:
         """For a drill that names no namespace: those with pods that were created during the drill and do not run."""
         try:
-            pods = reader.get("/api/v1/pods", fieldSelector="status.phase=Pending", limit=OBJECTS)[
-                "items"
-            ]
+            pending = reader.get(
+                "/api/v1/pods", fieldSelector="status.phase=Pending", limit=OBJECTS
+            )
         except K8shaError as error:
             reader.missing.append(f"Pending pods: {error}")
             return []
 
         self.searched.append(f"the Pending pods of {reader.cluster.name}")
         started = f"{self._context.recorder.result.started:%Y-%m-%dT%H:%M:%SZ}"
-        return sorted(
-            {
-                pod["metadata"]["namespace"]
-                for pod in pods
-                if pod["metadata"]["creationTimestamp"] >= started
-            }
-        )
+        recent = [
+            pod for pod in pending["items"] if pod["metadata"]["creationTimestamp"] >= started
+        ]
+        return sorted({pod["metadata"]["namespace"] for pod in recent})
 
-    def _namespace(self, reader: Reader, name: str, nodes: Nodes) -> list[Cause]:
-        def read(api: str, resource: str, **added: Any) -> list[Object] | None:
-            items = reader.list(f"{resource} of {name}", f"{api}/namespaces/{name}/{resource}")
-            if items is None:
-                return None
-            return [item | added for item in items]
+    def _namespace_causes(self, reader: Reader, name: str, nodes: Nodes) -> list[Cause]:
+        """Reads the objects of a namespace, and returns why its workloads do not serve."""
+
+        def read(api: str, resource: str) -> list[Object] | None:
+            return reader.list(f"{resource} of {name}", f"{api}/namespaces/{name}/{resource}")
 
         pods = read("/api/v1", "pods")
         if pods is None:
@@ -233,41 +246,44 @@ class _Search:
 
         self.masks.learn((), (), pods)
         self.searched.append(f"namespace {name} of {reader.cluster.name}")
-        kinds = {
-            kind: read("/apis/apps/v1", f"{kind.lower()}s", kind=kind)
-            for kind in ("Deployment", "StatefulSet")
-        }
-        namespace = Namespace(
-            name, pods, [workload for items in kinds.values() for workload in items or []]
-        )
+
+        namespace = Namespace(name, pods)
+        completely_read = set()
+        for singular, kind in _WORKLOAD_KINDS.items():
+            workloads = read("/apis/apps/v1", f"{singular}s")
+            # The items of a list have no kind.
+            namespace.workloads += [workload | {"kind": kind} for workload in workloads or []]
+            if workloads is not None and f"{singular}s of {name}" not in reader.partly:
+                completely_read.add(kind)
+
         # Otherwise a Service may have pods that were not read.
         if f"pods of {name}" not in reader.partly:
             namespace.services = read("/api/v1", "services") or []
-
-        namespace.budgets = (
-            (read("/apis/policy/v1", "poddisruptionbudgets") or []) if nodes.cordoned else []
-        )
+        if nodes.cordoned:  # a budget matters only during a drain
+            namespace.budgets = read("/apis/policy/v1", "poddisruptionbudgets") or []
         namespace.events = read("/api/v1", "events") or []
-        probe = self._spec.probe
-        probed = None
-        if probe and probe.ready and name == (probe.namespace or "default"):
-            resource, workload = probe.ready.split("/")
-            kind = next(kind for kind in kinds if kind.lower() == resource)
-            probed = next((item for item in kinds[kind] or [] if name_of(item) == workload), None)
-            if (
-                not probed
-                and kinds[kind] is not None
-                and f"{resource}s of {name}" not in reader.partly
-            ):
-                return [
-                    Cause(
-                        reason="NotFound",
-                        subject=f"{kind} {name}/{workload}",
-                        message="it does not exist",
-                    )
-                ]
 
-        return workload_causes.find(namespace, nodes, None if self._spec.ledger else probed)
+        probe = self._spec.probe
+        if not (probe and probe.ready and name == (probe.namespace or "default")):
+            return workload_causes.find(namespace, nodes)
+
+        singular, workload_name = probe.ready.split("/")
+        kind = _WORKLOAD_KINDS[singular]
+        probed = _find_workload(namespace, kind, workload_name)
+        if probed is None and kind in completely_read:
+            subject = f"{kind} {name}/{workload_name}"
+            return [Cause(reason="NotFound", subject=subject, message="it does not exist")]
+
+        # A ledger may write to any workload of the namespace.
+        only = None if self._spec.ledger else probed
+        return workload_causes.find(namespace, nodes, only)
+
+
+def _find_workload(namespace: Namespace, kind: str, name: str) -> Object | None:
+    for workload in namespace.workloads:
+        if workload["kind"] == kind and name_of(workload) == name:
+            return workload
+    return None
 
 
 def _of_control_plane(cluster: Cluster, error: ApiError | TransportError) -> Cause:

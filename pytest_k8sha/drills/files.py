@@ -118,23 +118,11 @@ def _valid_part(data: dict[str, Any]) -> DrillSpec:
 
 
 def _message(mistake: Mapping[str, Any]) -> str:
+    """Returns the message for one of pydantic's validation errors."""
     value = mistake["input"]
     match mistake["type"]:
         case "extra_forbidden":
-            members = [*vars(drill_spec).values(), *vars(experiment_spec).values()]
-            models = [
-                model
-                for model in members
-                if isinstance(model, type(BaseModel)) and model is not BaseModel
-            ]
-            keys = {
-                field.alias or name
-                for model in models
-                for name, field in model.model_fields.items()
-            }
-            key = str(mistake["loc"][-1])
-            near = [] if key in keys else get_close_matches(key, keys, n=1)
-            return f"unknown key; {f'did you mean {near[0]!r}? ' if near else ''}`k8sha schema drill` lists the keys"
+            return _unknown_key_message(str(mistake["loc"][-1]))
         case "missing":
             return "is required"
         case "value_error":
@@ -145,3 +133,21 @@ def _message(mistake: Mapping[str, Any]) -> str:
     if isinstance(value, (str, int, float)):
         return f"{mistake['msg']} (given: {value!r})"
     return str(mistake["msg"])
+
+
+def _unknown_key_message(key: str) -> str:
+    keys = _all_keys()
+    # A key that is valid elsewhere in the file is misplaced, not misspelled.
+    suggestions = [] if key in keys else get_close_matches(key, keys, n=1)
+    hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
+    return f"unknown key; {hint}`k8sha schema drill` lists the keys"
+
+
+def _all_keys() -> set[str]:
+    """Returns the keys of all sections of a drill file, including those of its experiments."""
+    keys = set[str]()
+    for module in (drill_spec, experiment_spec):
+        for model in vars(module).values():
+            if isinstance(model, type(BaseModel)) and model is not BaseModel:
+                keys.update(field.alias or name for name, field in model.model_fields.items())
+    return keys

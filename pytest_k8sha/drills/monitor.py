@@ -31,6 +31,11 @@ class ObjectiveResult:
     method: str
 
 
+_NOT_MEASURED = ObjectiveResult(
+    None, Verdict.NOT_EVALUATED, "the drill ended before this measurement"
+)
+
+
 @dataclass
 class Monitor:
     """Tracks the service, which counts as up after ``stable`` seconds without a failure.
@@ -55,70 +60,84 @@ class Monitor:
         for source in self.sources:
             samples = source.samples()
             # Within one time-out, a request that hangs has not failed yet.
-            least = source.timeout + STEADY_SECONDS if since else STEADY_SECONDS
-            if _streak(samples, since) < max(least, self.stable if settled else 0.0):
+            required = source.timeout + STEADY_SECONDS if since else STEADY_SECONDS
+            if settled:
+                required = max(required, self.stable)
+
+            if _streak(samples, since) < required:
                 return False
-            if since and not (
-                self._is_stable(samples)
-                and Outage(samples).recovery_of(Fault("", since, since)).bounded
-            ):
+            if since and not self._has_recovered(samples, since):
                 return False
         return True
+
+    def _has_recovered(self, samples: list[Sample], since: float) -> bool:
+        if not self._is_stable(samples):
+            return False
+        return Outage(samples).recovery_of(Fault("", since, since)).bounded
 
     def _is_stable(self, samples: list[Sample]) -> bool:
         return not any(map(_failed, samples)) or _streak(samples) >= self.stable
 
     def first_failure(self, since: float) -> float | None:
-        failures = (
-            s.done
-            for source in self.sources
-            for s in source.samples()
-            if _failed(s) and s.done >= since
-        )
-        return min(failures, default=None)
+        """Returns the earliest time from ``since`` on at which a request failed; None if none did."""
+        times = []
+        for source in self.sources:
+            for sample in source.samples():
+                if _failed(sample) and sample.done >= since:
+                    times.append(sample.done)
+        return min(times, default=None)
 
     def state(self) -> str:
-        """Returns the last sample of each source."""
-        last = ((source.name, source.samples()[-1:]) for source in self.sources)
-        return "; ".join(
-            f"{name}: {samples[0].outcome if samples else 'no answer yet'}"
-            for name, samples in last
-        )
+        """Describes the last sample of each source."""
+        parts = []
+        for source in self.sources:
+            samples = source.samples()
+            outcome = samples[-1].outcome if samples else "no answer yet"
+            parts.append(f"{source.name}: {outcome}")
+        return "; ".join(parts)
 
     def abort_reason(self, abort: Abort) -> str:
         """Returns why the drill must abort: a condition is met or has no data. Empty otherwise."""
         for source in self.sources:
             samples = source.samples()
-            silence = clock.now() - max((s.done or s.scheduled for s in samples), default=0.0)
-            if silence > 2 * source.timeout + LATE + max(clause.over for clause in abort.clauses):
+            latest = max((sample.done or sample.scheduled for sample in samples), default=0.0)
+            silence = clock.now() - latest
+            longest_window = max(clause.over for clause in abort.clauses)
+            if silence > 2 * source.timeout + LATE + longest_window:
                 return f"no data for the abort condition: no sample of the {source.name} for {silence:.0f} s"
 
-            for observation in (clause.look(samples) for clause in abort.clauses):
-                if observation.holds is not False:
-                    cause = (
-                        "the abort condition holds"
-                        if observation.holds
-                        else "no data for the abort condition"
-                    )
-                    return f"{cause}: {observation.seen}"
+            for clause in abort.clauses:
+                observation = clause.look(samples)
+                if observation.holds:
+                    return f"the abort condition holds: {observation.seen}"
+                if observation.holds is None:
+                    return f"no data for the abort condition: {observation.seen}"
         return ""
 
     def recoveries(self) -> list[tuple[Fault, Interval]]:
         """Returns each fault with the recovery time of the slowest source. A fault during an outage does not restart
         the clock: its failures count towards the earlier fault."""
         series = [source.samples() for source in self.sources]
-        ordered = sorted(self.faults, key=lambda fault: fault.start) if series else []
-        faults = ordered[:1] + [
-            fault
-            for fault in ordered[1:]
-            if all(
-                self._is_stable([s for s in samples if s.sent < fault.start]) for samples in series
-            )
-        ]
-        return [
-            (fault, worst(Outage(samples, faults).recovery_of(fault) for samples in series))
-            for fault in faults
-        ]
+        if not series:
+            return []
+
+        faults: list[Fault] = []
+        for fault in sorted(self.faults, key=lambda fault: fault.start):
+            if not faults or self._was_stable_before(fault.start, series):
+                faults.append(fault)
+
+        recoveries = []
+        for fault in faults:
+            times = [Outage(samples, faults).recovery_of(fault) for samples in series]
+            recoveries.append((fault, worst(times)))
+        return recoveries
+
+    def _was_stable_before(self, time: float, series: list[list[Sample]]) -> bool:
+        for samples in series:
+            earlier = [sample for sample in samples if sample.sent < time]
+            if not self._is_stable(earlier):
+                return False
+        return True
 
     def compare_writes(self, fault: Fault) -> str:
         """Records the data loss since the last call, and returns its description. Empty if the data cannot be read."""
@@ -145,46 +164,57 @@ class Monitor:
         return f"up to the recovery point; {text}"
 
     def measure(self, clause: Clause) -> ObjectiveResult:
-        if clause.figure == "rpo" and self.data_losses:
-            value = worst(interval for interval, _ in self.data_losses)
-            method = (
-                self.data_losses[-1][1]
-                if self.altered
-                else max(self.data_losses[::-1], key=lambda loss: loss[0].hi)[1]
-            )
-            return ObjectiveResult(
-                value, Verdict.FAILED if self.altered else clause.judge(value), method
-            )
+        """Measures and judges one objective."""
+        if clause.figure == "rpo":
+            return self._measure_rpo(clause)
+        if clause.figure == "rto":
+            return self._measure_rto(clause)
+        return self._measure_slo(clause)
 
-        if clause.figure == "rto" and (recoveries := self.recoveries()):
-            value = worst(
-                [
-                    *(interval for _, interval in recoveries),
-                    *([UNKNOWN] if self.unrecovered else []),
-                ]
-            )
-            method = " and ".join(source.name for source in self.sources)
-            if self.unrecovered:
-                method += "; the drill stopped waiting before the service had recovered"
-            elif self.first_failure(recoveries[0][0].start) is None:
-                method += "; none failed"
-            elif len(recoveries) > 1:
-                method += f"; longest after {max(recoveries, key=lambda recovery: recovery[1].hi)[0].name}"
-            return ObjectiveResult(value, clause.judge(value), method)
+    def _measure_rpo(self, clause: Clause) -> ObjectiveResult:
+        if not self.data_losses:
+            return _NOT_MEASURED
 
-        if clause.figure not in {"rto", "rpo"} and self.sources:
-            source = self.sources[0]
-            (judgement,) = Outage(sorted(source.samples()), self.faults).judgements(
-                Objective((clause,))
-            )
-            value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
-            return ObjectiveResult(
-                value, judgement.verdict, "; ".join(filter(None, (source.name, judgement.reason)))
-            )
+        value = worst(interval for interval, _ in self.data_losses)
+        if self.altered:  # altered data fails the objective, whatever its limit
+            _, method = self.data_losses[-1]
+            return ObjectiveResult(value, Verdict.FAILED, method)
 
-        return ObjectiveResult(
-            None, Verdict.NOT_EVALUATED, "the drill ended before this measurement"
-        )
+        # Of equally large losses, describe the latest.
+        _, method = max(reversed(self.data_losses), key=lambda loss: loss[0].hi)
+        return ObjectiveResult(value, clause.judge(value), method)
+
+    def _measure_rto(self, clause: Clause) -> ObjectiveResult:
+        recoveries = self.recoveries()
+        if not recoveries:
+            return _NOT_MEASURED
+
+        times = [time for _, time in recoveries]
+        first_fault, _ = recoveries[0]
+        notes = [" and ".join(source.name for source in self.sources)]
+        if self.unrecovered:
+            times.append(UNKNOWN)
+            notes.append("the drill stopped waiting before the service had recovered")
+        elif self.first_failure(first_fault.start) is None:
+            notes.append("none failed")
+        elif len(recoveries) > 1:
+            slowest, _ = max(recoveries, key=lambda recovery: recovery[1].hi)
+            notes.append(f"longest after {slowest.name}")
+
+        value = worst(times)
+        return ObjectiveResult(value, clause.judge(value), "; ".join(notes))
+
+    def _measure_slo(self, clause: Clause) -> ObjectiveResult:
+        if not self.sources:
+            return _NOT_MEASURED
+
+        source = self.sources[0]
+        outage = Outage(sorted(source.samples()), self.faults)
+        (judgement,) = outage.judgements(Objective((clause,)))
+
+        value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
+        method = "; ".join(filter(None, (source.name, judgement.reason)))
+        return ObjectiveResult(value, judgement.verdict, method)
 
 
 def _failed(sample: Sample) -> bool:

@@ -44,24 +44,32 @@ class OutageWatcher(Poller):
         self._stopped.set()  # without a join: a request may hang
 
     def look(self) -> float:
-        context = self._context
+        """Captures a diagnosis if the service is down, and returns the seconds until the next call."""
         started = clock.now()
-        failure = context.monitor.first_failure(self.captures[-1].ended if self.captures else 0.0)
-        if (
-            failure is None
-            or context.monitor.first_failure(max(failure + MIN_OUTAGE, started - MIN_OUTAGE))
-            is None
-        ):
+        if not self._is_in_outage(started):
             return 0.5
 
         try:
-            diagnosis = diagnose(context)
+            diagnosis = diagnose(self._context)
         except Exception as error:  # noqa: BLE001 - an unexpected object must not end the diagnosis or the drill
             problem = f"the search raised {type(error).__name__}"
-            diagnosis = Diagnosis(time=context.recorder.wall(started), unread=(problem,))
-
+            diagnosis = Diagnosis(time=self._context.recorder.wall(started), unread=(problem,))
         self.captures.append(Capture(started, clock.now(), diagnosis))
-        return min(MAX_PAUSE, max(IDLE_FACTOR * (clock.now() - started), len(self.captures) / 5))
+
+        duration = clock.now() - started
+        back_off = len(self.captures) / 5
+        return min(MAX_PAUSE, max(IDLE_FACTOR * duration, back_off))
+
+    def _is_in_outage(self, now: float) -> bool:
+        """Whether requests have failed for `MIN_OUTAGE` seconds since the last diagnosis, and still fail."""
+        monitor = self._context.monitor
+        last_diagnosis = self.captures[-1].ended if self.captures else 0.0
+        first = monitor.first_failure(last_diagnosis)
+        if first is None:
+            return False
+
+        recently = max(first + MIN_OUTAGE, now - MIN_OUTAGE)
+        return monitor.first_failure(recently) is not None
 
     def conclusion(self) -> Diagnosis | None:
         """Returns the diagnosis of the longest outage, or None if no outage contributed to the verdict.
@@ -70,35 +78,45 @@ class OutageWatcher(Poller):
         the last one within the RTO.
         """
         monitor = self._context.monitor
-        rto = self._context.drill.objectives.get("rto")
-        start, end = max(
-            ((fault.start, fault.start + recovery.hi) for fault, recovery in monitor.recoveries()),
-            key=lambda span: span[1] - span[0],
-            default=(0.0, 0.0 if monitor.is_up() else math.inf),
-        )
-        removal = min((time for time in monitor.removals if time > start), default=math.inf)
-        is_late = rto is not None and end - start > rto.limit
-        if monitor.first_failure(start) is None or not (
-            is_late or end >= removal or self._missed_slo()
-        ):
+        start, end = self._longest_outage()
+        if monitor.first_failure(start) is None:
             return None
 
-        captures = [
-            capture
-            for capture in self.captures.copy()
-            if start <= capture.started
-            and capture.ended <= end
-            and monitor.first_failure(capture.ended) is not None
-        ]
+        rto = self._context.drill.objectives.get("rto")
+        removal = min((time for time in monitor.removals if time > start), default=math.inf)
+        is_late = rto is not None and end - start > rto.limit
+        lasted_until_removal = end >= removal
+        if not (is_late or lasted_until_removal or self._missed_slo()):
+            return None
+
+        captures = self._captures_during(start, end)
         if rto or self._context.abort_reason or math.isfinite(end):
             captures = [capture for capture in captures if capture.ended <= removal]
-        if rto and end < removal:
-            captures = [
-                capture for capture in captures if capture.ended <= start + rto.limit
-            ] or captures[:1]
+        if rto and not lasted_until_removal:
+            within_rto = [capture for capture in captures if capture.ended <= start + rto.limit]
+            captures = within_rto or captures[:1]
 
         diagnosis = captures[-1].diagnosis if captures else Diagnosis()
         return diagnosis.model_copy(update={"symptom": self._symptom(start, min(end, removal))})
+
+    def _longest_outage(self) -> tuple[float, float]:
+        """Returns the start and the end of the longest recovery. The end is infinite if the service stayed down."""
+        monitor = self._context.monitor
+        spans = [(fault.start, fault.start + time.hi) for fault, time in monitor.recoveries()]
+        if spans:
+            return max(spans, key=lambda span: span[1] - span[0])
+
+        # The service may be down without any fault.
+        return (0.0, 0.0) if monitor.is_up() else (0.0, math.inf)
+
+    def _captures_during(self, start: float, end: float) -> list[Capture]:
+        """Returns the captures of this period after which requests still failed."""
+        captures = []
+        for capture in self.captures.copy():
+            is_within = start <= capture.started and capture.ended <= end
+            if is_within and self._context.monitor.first_failure(capture.ended) is not None:
+                captures.append(capture)
+        return captures
 
     def _missed_slo(self) -> bool:
         """Whether an objective for downtime or errors failed."""

@@ -394,8 +394,10 @@ def walk(parent: DrillSpec | Step, location: Location = ()) -> Iterator[tuple[Lo
 def step_id(location: Location) -> str:
     """Returns a step's id: ``2``, ``2.1`` (inside step 2), ``2.rollback.1``, ``setup.1``, or ``before.1`` and
     ``after.1`` for the steady state."""
-    parts = [
-        str(part + 1) if isinstance(part, int) else part.replace("steady_state", "before")
-        for part in location
-    ]
-    return ".".join(part for part in parts if part not in {"steps", "parallel", "during"})
+    parts = []
+    for part in location:
+        if isinstance(part, int):
+            parts.append(str(part + 1))
+        elif part not in {"steps", "parallel", "during"}:
+            parts.append(part.replace("steady_state", "before"))
+    return ".".join(parts)

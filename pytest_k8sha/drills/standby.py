@@ -58,36 +58,41 @@ def _count(cluster: Cluster, service: str) -> int:
 
 
 def serving_endpoints(slices: Iterable[Object]) -> int:
-    """Counts a pod with two address families once. ``ready`` is always true with ``publishNotReadyAddresses``, so
-    ``serving`` counts where it is set."""
-    names = {
-        (endpoint.get("targetRef") or {}).get("name") or endpoint["addresses"][0]
-        for endpoint_slice in slices
-        for endpoint in endpoint_slice.get("endpoints") or []
-        for conditions in [endpoint.get("conditions") or {}]
-        if conditions.get("serving", conditions.get("ready", True))
-        and not conditions.get("terminating")
-    }
+    """Returns the number of endpoints that serve. A pod with two address families counts once."""
+    names = set()
+    for endpoint_slice in slices:
+        for endpoint in endpoint_slice.get("endpoints") or []:
+            if _is_serving(endpoint):
+                target = endpoint.get("targetRef") or {}
+                names.add(target.get("name") or endpoint["addresses"][0])
     return len(names)
 
 
+def _is_serving(endpoint: Object) -> bool:
+    conditions = endpoint.get("conditions") or {}
+    # `ready` is always true with publishNotReadyAddresses, so `serving` counts where it is set.
+    serving = conditions.get("serving", conditions.get("ready", True))
+    return bool(serving) and not conditions.get("terminating")
+
+
 def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observation:
-    """``counts`` has the ready endpoints of each Service on the standby and on the primary. The weakest decides."""
-    idle = [service for service, (_, full) in counts.items() if not full]
-    if idle:
-        return Observation(
-            CLASSES, f"Service {idle[0]} does not exist or has no ready endpoint on {primary}"
-        )
+    """Derives the class of a standby from its weakest Service. ``counts`` has the ready endpoints of each Service on
+    the standby and on the primary."""
+    classes = []
+    evidence = []
+    for service, (on_standby, on_primary) in counts.items():
+        if not on_primary:  # there is nothing to compare with
+            unknown = f"Service {service} does not exist or has no ready endpoint on {primary}"
+            return Observation(CLASSES, unknown)
 
-    observed = "warm" if any(ready < full for ready, full in counts.values()) else "hot"
-    if not all(ready for ready, _ in counts.values()):
-        observed = "cold"
+        if not on_standby:
+            classes.append("cold")
+        elif on_standby < on_primary:
+            classes.append("warm")
+        evidence.append(f"Service {service}: {on_standby} ready, {on_primary} on {primary}")
 
-    evidence = (
-        f"Service {name}: {ready} ready, {full} on {primary}"
-        for name, (ready, full) in counts.items()
-    )
-    return Observation((observed,), "; ".join(evidence))
+    weakest = min(classes, key=CLASSES.index, default="hot")
+    return Observation((weakest,), "; ".join(evidence))
 
 
 def _by_request(member: Member) -> Observation:

@@ -162,17 +162,19 @@ class Validation(StepValidation):
                 self.drill.abort.fit(client.rate)
 
     def _receivers(self) -> None:
-        receivers = self.drill.spec.notify
-        folder = self.drill.path.parent
-        if not all(receiver.startswith(("env:", "file:")) for receiver in receivers):
-            problem = (
-                "the URL of a receiver is a secret, and the drill file is part of the evidence"
-            )
-            raise UsageError(problem, remedy="write env:VARIABLE or file:PATH")
+        references = []
+        for receiver in self.drill.spec.notify:
+            if receiver.startswith("env:"):
+                references.append(receiver)
+            elif receiver.startswith("file:"):
+                path = self.drill.path.parent / receiver.removeprefix("file:")
+                references.append(f"file:{path}")
+            else:
+                raise UsageError(
+                    "the URL of a receiver is a secret, and the drill file is part of the evidence",
+                    remedy="write env:VARIABLE or file:PATH",
+                )
 
-        references = [
-            f"file:{folder / text[5:]}" if text.startswith("file:") else text for text in receivers
-        ]
         self.drill.receivers = list(resolve(references))
 
     def _improvements(self) -> None:
@@ -185,20 +187,9 @@ class Validation(StepValidation):
 
     def _objectives(self) -> None:
         spec = self.drill.spec
-        service = None
-        if spec.bia:
-            with self._at("bia"):
-                analysis = bia.load(self._file(spec.bia))
-                services = {service.name: service for service in analysis.services}
-                service = services.get(spec.service)
-                if service is None:
-                    error = UsageError(
-                        "the BIA has no such service", value=spec.service, allowed=services
-                    )
-                    self.report(("service",), str(error))
-                elif "standby" in (strategy := analysis.strategy(service) or ""):
-                    self.drill.standby_class = strategy.removesuffix("-standby")
-        if self.invalid & {"objectives", "steps"}:
+        service = self._load_bia_service()
+        # With invalid objectives or steps, the objectives of the BIA would only cause further errors.
+        if self.invalid & {"objectives", "steps"} or spec.type == "tabletop":
             service = None
 
         steps = [
@@ -208,31 +199,49 @@ class Validation(StepValidation):
         ]
         for name in ("rto", "rpo"):
             with self._at("objectives", name):
-                self._recovery_objective(
-                    name, None if spec.type == "tabletop" else getattr(service, name, None), steps
-                )
+                self._recovery_objective(name, getattr(service, name, None), steps)
 
         if spec.objectives.slo:
             with self._at("objectives", "slo"):
-                self.drill.objectives |= {
-                    c.figure: c for c in Objective.parse(spec.objectives.slo).clauses
-                }
-                self._need_requests()
-                if "recovery" in self.drill.objectives:
-                    raise UsageError(
-                        "the recovery time of a drill is its RTO", remedy="use objectives.rto"
-                    )
+                self._add_slo(spec.objectives.slo)
 
-        assertions = (
-            {"query", "verify", "manual", "command", "restore", "workflow"} & {*step.kinds}
-            or isinstance(step.wait, (Condition, str))
-            for step in (*steps, *spec.steady_state)
-        )
-        if not (self.problems or self.drill.objectives or any(assertions)):
+        has_assertion = any(_is_assertion(step) for step in (*steps, *spec.steady_state))
+        if not (self.problems or self.drill.objectives or has_assertion):
             self.report(
                 ("steps",),
                 "nothing can fail this drill; add an objective, or a verify or manual step",
             )
+
+    def _load_bia_service(self) -> bia.Service | None:
+        """Returns the drill's service in the BIA, and notes the standby class that the BIA declares for it."""
+        spec = self.drill.spec
+        if not spec.bia:
+            return None
+
+        service = None
+        with self._at("bia"):
+            analysis = bia.load(self._file(spec.bia))
+            services = {service.name: service for service in analysis.services}
+            service = services.get(spec.service)
+            if service is None:
+                error = UsageError(
+                    "the BIA has no such service", value=spec.service, allowed=services
+                )
+                self.report(("service",), str(error))
+                return None
+
+            strategy = analysis.strategy(service) or ""
+            if "standby" in strategy:
+                self.drill.standby_class = strategy.removesuffix("-standby")
+        return service
+
+    def _add_slo(self, slo: str) -> None:
+        for clause in Objective.parse(slo).clauses:
+            self.drill.objectives[clause.figure] = clause
+
+        self._need_requests()
+        if "recovery" in self.drill.objectives:
+            raise UsageError("the recovery time of a drill is its RTO", remedy="use objectives.rto")
 
     def _recovery_objective(self, name: str, promised: float | None, steps: list[Step]) -> None:
         spec = self.drill.spec
@@ -272,3 +281,9 @@ class Validation(StepValidation):
                 "nothing measures the data loss",
                 remedy=f"add `ledger` or a restore step, {exclude}",
             )
+
+
+def _is_assertion(step: Step) -> bool:
+    """Whether a step tests something, so that it can fail the drill."""
+    asserting_kinds = {"query", "verify", "manual", "command", "restore", "workflow"}
+    return not asserting_kinds.isdisjoint(step.kinds) or isinstance(step.wait, (Condition, str))

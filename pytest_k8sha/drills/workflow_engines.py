@@ -63,10 +63,12 @@ WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint(
 
 
 def engine_for(obj: Object) -> WorkflowEngine | None:
+    """Returns the engine that runs this object; None if it is no workflow."""
     group = obj["apiVersion"].partition("/")[0]
-    return next(
-        (e for e in WORKFLOW_ENGINES if e.api_group == group and obj["kind"] in e.kinds), None
-    )
+    for engine in WORKFLOW_ENGINES:
+        if engine.api_group == group and obj["kind"] in engine.kinds:
+            return engine
+    return None
 
 
 def select(
@@ -77,9 +79,16 @@ def select(
     Raises `UsageError` unless there is exactly one, and it has all ``parameters``. With a misspelled parameter, a
     workflow would act on its default target.
     """
-    workflows = [(obj, engine) for obj in objects if (engine := engine_for(obj))]
+    workflows = []
+    for obj in objects:
+        engine = engine_for(obj)
+        if engine:
+            workflows.append((obj, engine))
+
     if len(workflows) != 1:
-        kinds = [kind for engine in WORKFLOW_ENGINES for kind in engine.kinds]
+        kinds: list[str] = []
+        for engine in WORKFLOW_ENGINES:
+            kinds += engine.kinds
         raise UsageError(f"exactly one workflow is expected, not {len(workflows)}", allowed=kinds)
 
     definition, engine = workflows[0]

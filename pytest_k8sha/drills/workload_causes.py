@@ -62,12 +62,26 @@ class Namespace:
 
 def find(namespace: Namespace, nodes: Nodes, only: Object | None = None) -> list[Cause]:
     """Returns the causes, the most specific first. ``only`` limits them to one workload."""
-    pods = [pod for pod in namespace.pods if not is_terminated(pod)]
-    pods = [
-        pod
-        for pod in pods
-        if controller(pod).get("kind") != "Job" and (not only or _selects(only, pod))
+    workloads = namespace.workloads
+    pods = [pod for pod in namespace.pods if _is_meant_to_serve(pod)]
+    if only:
+        workloads = [only]
+        pods = [pod for pod in pods if _selects(only, pod)]
+
+    return [
+        *_of_workloads(workloads, namespace, is_probed=bool(only)),
+        *_of_pods(pods, namespace, nodes),
+        *_of_budgets(namespace, pods, nodes),
+        *_of_services(namespace, nodes, only),
     ]
+
+
+def _is_meant_to_serve(pod: Object) -> bool:
+    return not is_terminated(pod) and controller(pod).get("kind") != "Job"
+
+
+def _of_pods(pods: list[Object], namespace: Namespace, nodes: Nodes) -> Iterator[Cause]:
+    """Yields one cause for all pods of an owner that have the same reason, by rank."""
     groups: dict[tuple[int, str, str], list[Cause]] = {}
     for pod in pods:
         ranked = _of_pod(_without_output(pod), namespace, nodes)
@@ -75,19 +89,12 @@ def find(namespace: Namespace, nodes: Nodes, only: Object | None = None) -> list
             rank, cause = ranked
             groups.setdefault((rank, _owner(pod, namespace), cause.reason), []).append(cause)
 
-    of_pods = []
-    for (_, owner, _), (first, *duplicates) in sorted(groups.items(), key=lambda group: group[0]):
-        count = f"{len(duplicates) + 1} pods" if duplicates else "1 pod"
-        of_pods.append(
-            first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"})
-        )
-
-    return [
-        *_of_workloads([only] if only else namespace.workloads, namespace, is_probed=bool(only)),
-        *of_pods,
-        *_of_budgets(namespace, pods, nodes),
-        *_of_services(namespace, nodes, only),
-    ]
+    for key in sorted(groups):
+        _, owner, _ = key
+        causes = groups[key]
+        count = "1 pod" if len(causes) == 1 else f"{len(causes)} pods"
+        first = causes[0]
+        yield first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"})
 
 
 def _selects(workload: Object, pod: Object) -> bool:
@@ -95,35 +102,41 @@ def _selects(workload: Object, pod: Object) -> bool:
 
 
 def _owner(pod: Object, namespace: Namespace) -> str:
-    workloads = (
-        {"kind": w["kind"], "name": name_of(w)} for w in namespace.workloads if _selects(w, pod)
-    )
-    owner = next(workloads, None) or controller(pod) or {"kind": "Pod", "name": name_of(pod)}
+    """Names the workload that selects a pod, else its controller, else the pod itself."""
+    for workload in namespace.workloads:
+        if _selects(workload, pod):
+            return f"{workload['kind']} {namespace.name}/{name_of(workload)}"
+
+    owner = controller(pod) or {"kind": "Pod", "name": name_of(pod)}
     return f"{owner['kind']} {namespace.name}/{owner['name']}"
 
 
 def _without_output(pod: Object) -> Object:
     """Returns the pod without the messages that may quote a container's output or environment, and so a secret."""
-
-    def silent(state: Object) -> Object:
-        return {
-            name: details
-            if details.get("reason") in _KUBELET_MESSAGES
-            else {**details, "message": ""}
-            for name, details in state.items()
-            if details
-        }
-
     status = dict(pod.get("status") or {})
     for key in ("initContainerStatuses", "containerStatuses"):
-        status[key] = [
-            {
-                **container,
-                **{part: silent(container.get(part) or {}) for part in ("state", "lastState")},
-            }
-            for container in status.get(key) or []
-        ]
+        containers = []
+        for container in status.get(key) or []:
+            state = _without_messages(container.get("state") or {})
+            last_state = _without_messages(container.get("lastState") or {})
+            containers.append({**container, "state": state, "lastState": last_state})
+        status[key] = containers
+
     return {**pod, "status": status}
+
+
+def _without_messages(state: Object) -> Object:
+    """Returns a container's state with only the messages that the kubelet wrote itself."""
+    result = {}
+    for name, details in state.items():
+        if not details:
+            continue
+
+        if details.get("reason") in _KUBELET_MESSAGES:
+            result[name] = details
+        else:
+            result[name] = {**details, "message": ""}
+    return result
 
 
 def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause] | None:

@@ -11,6 +11,7 @@ import json
 import secrets
 import threading
 from collections.abc import Callable
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -41,7 +42,7 @@ class ApiProxy:
 
     def __init__(self, client: Client) -> None:
         prefix = f"/{secrets.token_urlsafe(24)}"
-        self._server = ThreadingHTTPServer((HOST, 0), _handler(client, prefix))
+        self._server = ThreadingHTTPServer((HOST, 0), partial(_Handler, client, prefix))
         self._server.daemon_threads = True
         self.url = f"http://{HOST}:{self._server.server_port}{prefix}"
         threading.Thread(
@@ -57,111 +58,120 @@ class ApiProxy:
         files.write(path, json.dumps(single_context(name, {"server": self.url}, {}), indent=1))
 
 
-def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
+class _Handler(BaseHTTPRequestHandler):
+    """Relays the requests of one connection. Their paths must start with ``prefix``."""
 
-        def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the name that the library has
-            """Suppresses the access log, which would mix with the test's output."""
+    protocol_version = "HTTP/1.1"
 
-        def handle_one_request(self) -> None:
-            with contextlib.suppress(ConnectionError):  # the program has gone
-                super().handle_one_request()
+    def __init__(self, client: Client, prefix: str, *connection: Any) -> None:
+        self._client = client
+        self._prefix = prefix
+        super().__init__(*connection)  # last, since it handles the requests
 
-        def _relay(self) -> None:
-            path, _, query = self.path.partition("?")
-            body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            if not path.startswith(f"{prefix}/"):
-                self._refuse(404, "NotFound", "the requested path was not found")
-                return
+    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the name that the library has
+        """Suppresses the access log, which would mix with the test's output."""
 
-            if self.headers.get("Upgrade"):
-                how = "the guard does not proxy exec, attach, cp or port-forward: use the cluster fixture's methods"
-                self._refuse(403, "Forbidden", how)
-                return
+    def handle_one_request(self) -> None:
+        with contextlib.suppress(ConnectionError):  # the program has gone
+            super().handle_one_request()
 
-            # The package `kubernetes` 37 names no type when it creates an object, and the API server assumes JSON.
-            content_type = self.headers.get("Content-Type") or "application/json"
-            headers = {
-                name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON
-            }
-            if self.command != "GET":
-                headers["Accept"] = "application/json"  # the guard reads what was created
+    def _relay(self) -> None:
+        path, _, query = self.path.partition("?")
+        body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        if not path.startswith(f"{self._prefix}/"):
+            self._refuse(404, "NotFound", "the requested path was not found")
+            return
 
-            arguments = parse_qs(query, keep_blank_values=True)
-            try:
-                parsed_body, encode = (
-                    _parsed(body, content_type) if body else (None, lambda data: data)
-                )
-                response = client.relay(
-                    self.command,
-                    path.removeprefix(prefix),
-                    query={
-                        key: values[0] if len(values) == 1 else values
-                        for key, values in arguments.items()
-                    },
-                    body=parsed_body,
-                    encode=encode,
-                    content_type=content_type,
-                    headers=headers,
-                    timeout=SILENCE,
-                )
-            except ImpactRefused as error:
-                self._refuse(403, "Forbidden", str(error))
-            except (ValueError, YAMLError) as error:
-                self._refuse(
-                    400,
-                    "BadRequest",
-                    f"the request was not sent because the guard cannot check it: {error}",
-                )
-            except K8shaError as error:
-                self._refuse(503, "ServiceUnavailable", str(error))
-            else:
-                if self.command == "GET":
-                    read_secrets_again(client, self.path.removeprefix(prefix))
-                self._answer(response)
+        if self.headers.get("Upgrade"):
+            how = "the guard does not proxy exec, attach, cp or port-forward: use the cluster fixture's methods"
+            self._refuse(403, "Forbidden", how)
+            return
 
-        do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_HEAD = do_OPTIONS = _relay  # noqa: N815
+        try:
+            response = self._send_upstream(path.removeprefix(self._prefix), query, body)
+        except ImpactRefused as error:
+            self._refuse(403, "Forbidden", str(error))
+        except (ValueError, YAMLError) as error:
+            message = f"the request was not sent because the guard cannot check it: {error}"
+            self._refuse(400, "BadRequest", message)
+        except K8shaError as error:
+            self._refuse(503, "ServiceUnavailable", str(error))
+        else:
+            if self.command == "GET":
+                read_secrets_again(self._client, self.path.removeprefix(self._prefix))
+            self._answer(response)
 
-        def _answer(self, response: urllib3.BaseHTTPResponse) -> None:
-            """Relays a response, in chunks if its length is unknown."""
-            self.send_response(response.status)
-            for name in ("Content-Type", "Retry-After", "Warning"):
-                if name in response.headers:
-                    self.send_header(name, response.headers[name])
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_HEAD = do_OPTIONS = _relay  # noqa: N815
 
-            if self.command != "GET":
-                self.send_header("Content-Length", str(len(response.data)))
-                self.end_headers()
-                self.wfile.write(response.data)
-                return
+    def _send_upstream(self, path: str, query: str, body: bytes) -> urllib3.BaseHTTPResponse:
+        """Sends the request to the API server, through the guard."""
+        # The package `kubernetes` 37 names no type when it creates an object, and the API server assumes JSON.
+        content_type = self.headers.get("Content-Type") or "application/json"
+        parsed_body, encode = _parse_body(body, content_type)
 
-            self.send_header("Transfer-Encoding", "chunked")
+        headers = {
+            name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON
+        }
+        if self.command != "GET":
+            headers["Accept"] = "application/json"  # the guard reads what was created
+
+        return self._client.relay(
+            self.command,
+            path,
+            query=_parse_query(query),
+            body=parsed_body,
+            encode=encode,
+            content_type=content_type,
+            headers=headers,
+            timeout=SILENCE,
+        )
+
+    def _answer(self, response: urllib3.BaseHTTPResponse) -> None:
+        """Relays a response, in chunks if its length is unknown."""
+        self.send_response(response.status)
+        for name in ("Content-Type", "Retry-After", "Warning"):
+            if name in response.headers:
+                self.send_header(name, response.headers[name])
+
+        if self.command != "GET":
+            self.send_header("Content-Length", str(len(response.data)))
             self.end_headers()
-            try:
-                # An empty one would end the answer.
-                for chunk in filter(None, response.stream(amt=None)):
+            self.wfile.write(response.data)
+            return
+
+        self.send_header("Transfer-Encoding", "chunked")
+        self.end_headers()
+        try:
+            for chunk in response.stream(amt=None):
+                if chunk:  # an empty one would end the response
                     self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
                     self.wfile.flush()
-                self.wfile.write(b"0\r\n\r\n")
-            finally:
-                response.close()
+            self.wfile.write(b"0\r\n\r\n")
+        finally:
+            response.close()
 
-        def _refuse(self, code: int, reason: str, message: str) -> None:
-            """Sends an error as a Status object, as the API server does."""
-            status = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code}
-            data = json.dumps({**status, "reason": reason, "message": message}).encode()
-            self.send_response(code)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(data)))
-            self.end_headers()
-            self.wfile.write(data)
-
-    return Handler
+    def _refuse(self, code: int, reason: str, message: str) -> None:
+        """Sends an error as a Status object, as the API server does."""
+        status = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code}
+        data = json.dumps({**status, "reason": reason, "message": message}).encode()
+        self.send_response(code)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(data)))
+        self.end_headers()
+        self.wfile.write(data)
 
 
-def _parsed(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
+def _parse_query(query: str) -> dict[str, str | list[str]]:
+    """Returns the parameters of a URL. Only one that is repeated has a list of values."""
+    parameters = parse_qs(query, keep_blank_values=True)
+    return {key: values[0] if len(values) == 1 else values for key, values in parameters.items()}
+
+
+def _parse_body(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
     """Returns the parsed body for the guard to check and label, and a function that encodes the guard's result."""
+    if not body:
+        return None, _unchanged
+
     if content_type.startswith(protobuf.CONTENT_TYPE):
         described = protobuf.read(body)
 
@@ -172,9 +182,14 @@ def _parsed(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
 
         return described, encode
 
-    if "json" in content_type or "yaml" in content_type:
-        return json.loads(body) if body[:1] in {b"{", b"["} else yaml_io.load(
-            body.decode()
-        ), lambda data: data
+    if "json" not in content_type and "yaml" not in content_type:
+        raise ValueError(f"the content type {content_type} is not supported")
 
-    raise ValueError(f"the content type {content_type} is not supported")
+    # Server-side apply declares YAML, but kubectl sends JSON.
+    if body.startswith((b"{", b"[")):
+        return json.loads(body), _unchanged
+    return yaml_io.load(body.decode()), _unchanged
+
+
+def _unchanged(data: Any) -> Any:
+    return data

@@ -6,17 +6,27 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
 
 
 def endpoints(client: Client) -> dict[str, int]:
     """Returns the port of each API server, ready or not, sorted by address. Raises `ApiError`, `TransportError`."""
-    slices = client.resource("discovery.k8s.io/v1", "EndpointSlice").list(
-        "default", labels="kubernetes.io/service-name=kubernetes"
-    )
-    ports = {
-        address: next((port["port"] for port in part.get("ports") or [] if port.get("port")), 443)
-        for part in slices
-        for endpoint in part.get("endpoints") or []
-        for address in endpoint.get("addresses") or []
-    }
-    return {address: ports[address] for address in sorted(ports)}
+    resource = client.resource("discovery.k8s.io/v1", "EndpointSlice")
+    slices = resource.list("default", labels="kubernetes.io/service-name=kubernetes")
+
+    ports = {}
+    for endpoint_slice in slices:
+        port = _first_port(endpoint_slice)
+        for endpoint in endpoint_slice.get("endpoints") or []:
+            for address in endpoint.get("addresses") or []:
+                ports[address] = port
+
+    return dict(sorted(ports.items()))
+
+
+def _first_port(endpoint_slice: Object) -> int:
+    for entry in endpoint_slice.get("ports") or []:
+        if entry.get("port"):
+            port: int = entry["port"]
+            return port
+    return 443

@@ -95,11 +95,13 @@ def _manager(obj: Mapping[str, Any]) -> tuple[str, str]:
     owner = controller(obj)
     if owner:
         return f"The controller of {owner.get('kind')} {owner.get('name')}", ""
-    tools = sorted(DEPLOYMENT_TOOLS, key=lambda tool: not tool.reconciles)
-    return next(
-        ((source, tool.patch_field(obj)) for tool in tools if (source := tool.source_of(obj))),
-        ("", ""),
-    )
+
+    reconciling_first = sorted(DEPLOYMENT_TOOLS, key=lambda tool: not tool.reconciles)
+    for tool in reconciling_first:
+        source = tool.source_of(obj)
+        if source:
+            return source, tool.patch_field(obj)
+    return "", ""
 
 
 def patch(

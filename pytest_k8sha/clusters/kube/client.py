@@ -99,7 +99,8 @@ class Client:
     @property
     def api_client(self) -> ApiClient:
         """This thread's client of the package ``kubernetes``."""
-        return self._ready()[0].api_client
+        connection, _ = self._connection_and_credential()
+        return connection.api_client
 
     def _connect(self) -> Connection:
         created = self._make.connection() if isinstance(self._make, Connector) else self._make()
@@ -120,7 +121,7 @@ class Client:
         lease: _Lease = self._local.lease
         return lease
 
-    def _ready(self) -> tuple[Connection, Credential]:
+    def _connection_and_credential(self) -> tuple[Connection, Credential]:
         """Returns this thread's connection, and the current credential."""
         lease = self._lease
         credential = lease.connection.source.credential()
@@ -130,6 +131,7 @@ class Client:
 
     @property
     def impersonates(self) -> bool:
+        """Whether this identity acts as another user."""
         return any(name.lower().startswith("impersonate-") for name in self._headers)
 
     @property
@@ -162,7 +164,7 @@ class Client:
             return responses.decoded(method, path, response)
 
         try:
-            # A probe has its own.
+            # A request with its own timeout, such as that of a probe, is not retried.
             answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()
         except ApiError as error:
             # A 5xx may come after the object was stored; only a rejection proves that nothing was created.
@@ -173,6 +175,7 @@ class Client:
         return answer
 
     def get(self, path: str, **query: Any) -> Any:
+        """Sends a GET, and returns the parsed JSON, or else the text."""
         return self.request("GET", path, query=query or None)
 
     def answer(
@@ -190,9 +193,8 @@ class Client:
             body = {"reason": error.reason, "message": error.message}
 
         self.guard.learn_secrets(path, body)
-        return Answer(
-            response.status, {name.lower(): text for name, text in response.headers.items()}, body
-        )
+        headers = {name.lower(): text for name, text in response.headers.items()}
+        return Answer(response.status, headers, body)
 
     def stream(
         self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT
@@ -257,22 +259,22 @@ class Client:
 
         from pytest_k8sha.clusters.kube.stream import Stream
 
-        headers = {
-            s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")
-        }
-        pairs = [
-            (k, v)
-            for k, values in query.items()
-            for v in (values if isinstance(values, list) else [values])
-        ]
-        url = get_websocket_url(configuration.host.rstrip("/") + path, pairs)  # type: ignore[no-untyped-call]
+        headers = {}
+        for setting in configuration.auth_settings().values():
+            if setting.get("value"):
+                headers[setting["key"]] = setting["value"]
+
+        url = get_websocket_url(configuration.host.rstrip("/") + path, _flattened(query))  # type: ignore[no-untyped-call]
         try:
             opened = Stream(configuration, url, headers, capture_all=False, binary=True)  # type: ignore[no-untyped-call]
         except WebSocketBadStatusException as error:
             status = responses.status_object(error.resp_body)
-            reason, message = status.get("reason", ""), status.get("message", "")
             raise ApiError(
-                error.status_code, method="GET", path=path, reason=reason, message=message
+                error.status_code,
+                method="GET",
+                path=path,
+                reason=status.get("reason", ""),
+                message=status.get("message", ""),
             ) from error
         except (WebSocketException, OSError) as error:
             raise _transport(error, "GET", path) from error
@@ -310,6 +312,7 @@ class Client:
             headers.add(f"Impersonate-Extra-{key}", value)
 
         other = self._derive(self._make, headers, who=user)
+        # Impersonation is only headers, so both clients share their connections.
         vars(other).update(_local=self._local, _idle=self._idle, retries=self.retries)
         return other
 
@@ -321,12 +324,12 @@ class Client:
     def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
         """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
         self.guard.run.secrets.add(key)
-        cert_file, key_file = (
-            private_file(self._private, text.encode()) for text in (certificate, key)
-        )
+        cert_file = private_file(self._private, certificate.encode())
+        key_file = private_file(self._private, key.encode())
         return self._with_credentials(who, cert_file=cert_file, key_file=key_file)
 
     def anonymous(self) -> Client:
+        """The same server without any credentials."""
         return self._with_credentials("system:anonymous")
 
     def at(self, url: str, *, server_name: str = "") -> Client:
@@ -376,33 +379,23 @@ class Client:
         *,
         stream: bool,
     ) -> urllib3.BaseHTTPResponse:
-        connection, credential = self._ready()
-        sent = self._encoded_headers.copy()
-        authorization = (
-            {"Authorization": credential.authorization} if credential.authorization else {}
-        )
-        for name, value in {"Accept": _JSON, **authorization, **(headers or {})}.items():
-            sent[name] = _in_utf8(value)
+        """Sends one request that the guard has admitted, and returns the response whatever its status."""
+        connection, credential = self._connection_and_credential()
+        all_headers = self._request_headers(credential, headers or {})
 
         data = None
         if body is not None:
-            sent["Content-Type"] = content_type or (
-                "application/merge-patch+json" if method == "PATCH" else _JSON
-            )
+            default_type = "application/merge-patch+json" if method == "PATCH" else _JSON
+            all_headers["Content-Type"] = content_type or default_type
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
 
-        pairs = [
-            (k, str(v).lower() if isinstance(v, bool) else v)
-            for k, v in (query or {}).items()
-            if v is not None
-        ]
         try:
             pool, prefix = connection.route
             response = pool.urlopen(
                 method.upper(),
-                prefix + path + (f"?{urlencode(pairs, doseq=True)}" if pairs else ""),
+                prefix + path + _query_string(query or {}),
                 body=data,
-                headers=sent,
+                headers=all_headers,
                 timeout=urllib3.Timeout(connect=min(CONNECT_TIMEOUT, timeout), read=timeout),
                 retries=False,
                 redirect=False,
@@ -415,6 +408,40 @@ class Client:
             connection.source.reject(credential)
         return response
 
+    def _request_headers(
+        self, credential: Credential, extra: Mapping[str, str]
+    ) -> urllib3.HTTPHeaderDict:
+        headers = self._encoded_headers.copy()
+        headers["Accept"] = _JSON
+        if credential.authorization:
+            headers["Authorization"] = _in_utf8(credential.authorization)
+        for name, value in extra.items():
+            headers[name] = _in_utf8(value)
+        return headers
+
+
+def _query_string(query: Mapping[str, Any]) -> str:
+    """Returns ``?key=value&…`` without the values that are None; empty if none is left."""
+    pairs = []
+    for key, value in query.items():
+        if isinstance(value, bool):
+            pairs.append((key, str(value).lower()))
+        elif value is not None:
+            pairs.append((key, value))
+
+    return f"?{urlencode(pairs, doseq=True)}" if pairs else ""
+
+
+def _flattened(query: Mapping[str, Any]) -> list[tuple[str, Any]]:
+    """Returns the parameters as pairs, with one pair for each item of a list."""
+    pairs = []
+    for key, value in query.items():
+        if isinstance(value, list):
+            pairs += [(key, item) for item in value]
+        else:
+            pairs.append((key, value))
+    return pairs
+
 
 def _in_utf8(value: str) -> str:
     """Re-encodes a header value so that ``http.client``, which writes Latin-1, sends the UTF-8 that servers expect."""
@@ -422,6 +449,7 @@ def _in_utf8(value: str) -> str:
 
 
 def _transport(error: Exception, method: str, path: str) -> TransportError:
+    """Classifies a urllib3 or socket error as a kind of `TransportError`."""
     errors = urllib3.exceptions
     text = str(error)
     cause = error.args[-1] if error.args else None

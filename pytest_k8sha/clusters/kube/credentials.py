@@ -30,22 +30,21 @@ def of(context: Context) -> Credentials:
     """Returns the credentials that this context would send; of several, the first to expire."""
     user: dict[str, Any] = context.config["users"][0].get("user") or {}
     if user.get("exec") and not has_own(user):
-        return Credentials(
-            "command", said=f"fetched on demand by {user['exec'].get('command', 'a command')}"
-        )
+        command = user["exec"].get("command", "a command")
+        return Credentials("command", said=f"fetched on demand by {command}")
 
-    credentials = [
-        credential for credential in (_certificate(user), _token(user)) if credential is not None
-    ]
+    candidates = [_certificate(user), _token(user)]
+    credentials = [candidate for candidate in candidates if candidate is not None]
     if credentials:
-        return min(
-            credentials,
-            key=lambda credential: float("inf") if credential.ends is None else credential.ends,
-        )
+        return min(credentials, key=_expiry)
+
     if user.get("username"):
         return Credentials("password", said="a password does not expire")
-
     return Credentials("none", said="the context has no credentials")
+
+
+def _expiry(credentials: Credentials) -> float:
+    return float("inf") if credentials.ends is None else credentials.ends
 
 
 def _certificate(user: dict[str, Any]) -> Credentials | None:

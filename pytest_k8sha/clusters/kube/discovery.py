@@ -144,6 +144,7 @@ class Discovery:
             raise KindNotServed(problem, value=kind, allowed=near or None, remedy=remedy) from None
 
     def by_plural(self, group: str, plural: str) -> Kind | None:
+        """Returns the preferred version of a resource, or None."""
         return next((k for k in self.preferred if k.group == group and k.plural == plural), None)
 
     @property

@@ -88,6 +88,8 @@ class Status:
 
 @dataclass(frozen=True)
 class Member:
+    """A member, as etcd's list of members describes it."""
+
     id: str
     name: str
     learner: bool
@@ -209,6 +211,7 @@ class Etcd:
         return base64.b64decode(pairs[0].get("value", ""))
 
     def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
+        """Returns the raw values of all keys that begin with ``prefix``, by key."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
         pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
@@ -218,6 +221,7 @@ class Etcd:
         }
 
     def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
+        """Returns the revision of the store."""
         return int(
             self.ask(member, "/v3/maintenance/status", timeout=timeout)
             .get("header", {})
@@ -312,6 +316,7 @@ class Etcd:
     def ask(
         self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float
     ) -> dict[str, Any]:
+        """Sends one request to one member."""
         if path in _CHANGING or (body or {}).get("action") == "DEACTIVATE":
             self._admit_change(path)
         with self._request(member, path, body or {}, timeout) as answer:

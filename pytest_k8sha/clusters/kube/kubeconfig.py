@@ -110,21 +110,13 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
     files = paths(explicit)
     contents = {path: _read(path) for path in files if path.is_file()}
     if not any(contents.values()):
-        if not explicit and context in {None, "", IN_CLUSTER} and (pod := _of_pod()):
-            return pod
+        if not explicit and context in {None, "", IN_CLUSTER}:
+            in_cluster = _of_pod()
+            if in_cluster:
+                return in_cluster
         contents = contents or {files[0]: _read(files[0])}  # which reports why it cannot be read
 
-    merged: dict[str, list[dict[str, Any]]] = {section: [] for section in _SECTIONS}
-    current = ""
-    for path, data in contents.items():
-        current = current or data.get("current-context") or ""
-        for section, entries in merged.items():
-            names = {entry["name"] for entry in entries}
-            for entry in data.get(section) or []:
-                # As in kubectl, the first file that sets a value wins.
-                if entry.get("name") not in names:
-                    entries.append(_resolved(entry, path.parent))
-
+    merged, current = _merge(contents)
     name = context or current
     chosen = _named(merged["contexts"], name)
     if chosen is None:
@@ -180,44 +172,61 @@ def _of_pod() -> Context | None:
     return Context(IN_CLUSTER, single_context(IN_CLUSTER, cluster, {"tokenFile": str(token)}))
 
 
+def _merge(contents: dict[Path, dict[str, Any]]) -> tuple[dict[str, list[dict[str, Any]]], str]:
+    """Returns the entries of each section, and the current context. As in kubectl, the first file that sets a value
+    wins."""
+    merged: dict[str, list[dict[str, Any]]] = {section: [] for section in _SECTIONS}
+    current = ""
+    for path, data in contents.items():
+        current = current or data.get("current-context") or ""
+        for section, entries in merged.items():
+            names = {entry["name"] for entry in entries}
+            for entry in data.get(section) or []:
+                if entry.get("name") not in names:
+                    entries.append(_resolved(entry, path.parent))
+    return merged, current
+
+
 def _read(path: Path) -> dict[str, Any]:
-    """The content of a file; nothing for one that is empty. Raises `FileProblems`."""
-    from pytest_k8sha.clusters.kube import manifests
-    from pytest_k8sha.core import yaml_io
-
-    try:
-        data = yaml_io.load(manifests.text_of(path))
-    except OSError as error:
-        raise FileProblems(
-            [FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")]
-        ) from error
-    except UnicodeDecodeError as error:
-        raise FileProblems([manifests.undecodable(str(path), error)]) from None
-    except yaml_io.InvalidYaml as error:
-        raise FileProblems([FileProblem(str(path), error.line, "", error.message)]) from None
-
+    """Returns the validated content of a file; nothing for one that is empty. Raises `FileProblems`."""
+    data = _parse(path)
     if data is None:
         return {}
     if not isinstance(data, dict):
         raise FileProblems([FileProblem(str(path), 1, "", "is not a kubeconfig")])
 
-    problems = [
-        FileProblem(str(path), 0, field, f"is {data[field]}, but {expected} is expected")
-        for field, expected in (("apiVersion", "v1"), ("kind", "Config"))
-        if data.get(field) and data[field] != expected
-    ]
-    problems += [
-        FileProblem(str(path), 0, section, f"a list of {{name: TEXT, {part}: …}} is expected")
-        for section, part in _SECTIONS.items()
-        if not _named_all(data.get(section) or [], part)
-    ]
-    problems = problems or [
-        FileProblem(str(path), 0, field, problem)
-        for field, problem in (*_duplicates(data), *mistyped_fields(data))
-    ]
+    problems = list(_structural_problems(data))
+    if not problems:  # these checks rely on the structure
+        problems = [*_duplicates(data), *mistyped_fields(data)]
     if problems:
-        raise FileProblems(problems)
+        raise FileProblems([FileProblem(str(path), 0, field, text) for field, text in problems])
     return data
+
+
+def _parse(path: Path) -> Any:
+    from pytest_k8sha.clusters.kube import manifests
+    from pytest_k8sha.core import yaml_io
+
+    try:
+        return yaml_io.load(manifests.text_of(path))
+    except OSError as error:
+        problem = FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")
+        raise FileProblems([problem]) from error
+    except UnicodeDecodeError as error:
+        raise FileProblems([manifests.undecodable(str(path), error)]) from None
+    except yaml_io.InvalidYaml as error:
+        raise FileProblems([FileProblem(str(path), error.line, "", error.message)]) from None
+
+
+def _structural_problems(data: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yields each top-level field that is not as in a kubeconfig, with the problem."""
+    for field, expected in (("apiVersion", "v1"), ("kind", "Config")):
+        if data.get(field) and data[field] != expected:
+            yield field, f"is {data[field]}, but {expected} is expected"
+
+    for section, part in _SECTIONS.items():
+        if not _named_all(data.get(section) or [], part):
+            yield section, f"a list of {{name: TEXT, {part}: …}} is expected"
 
 
 def _duplicates(data: dict[str, Any]) -> Iterator[tuple[str, str]]:

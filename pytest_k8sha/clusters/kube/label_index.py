@@ -1,11 +1,14 @@
-"""Indexes that match many selectors with many sets of labels without comparing all pairs."""
+"""Indexes that match many selectors with many sets of labels without comparing all pairs.
+
+An index only narrows the candidates, by the labels that a selector requires. `selects` then decides on each of them.
+"""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from pytest_k8sha.clusters.kube.selectors import selects
@@ -20,7 +23,7 @@ T = TypeVar("T")
 
 
 def _requirements(selector: Mapping[str, Any]) -> Iterator[list[Term]]:
-    """Lists of terms; labels that match the selector have one term of each list."""
+    """Yields a list of terms for each label that the selector requires. Matching labels have one term of each list."""
     for key, value in (selector.get("matchLabels") or {}).items():
         yield [(key, value)]
 
@@ -44,10 +47,11 @@ class LabelIndex(Generic[T]):
             (term, at) for at, (labels, _) in enumerate(self.items) for term in _terms(labels)
         )
         self._terms = positions.keys()
-        # sets are large, and few terms are used.
+        # Built on first use: sets are large, and few terms are used.
         self._positions = cache(lambda term: set(positions.get(term, ())))
 
     def has_key(self, key: str) -> bool:
+        """Whether any item has the label."""
         return (key, None) in self._terms
 
     def sample(self, key: str, value: str, count: int) -> list[T]:
@@ -57,21 +61,30 @@ class LabelIndex(Generic[T]):
         ]
 
     def select(self, selector: Selector) -> Iterator[T]:
-        """The items that the selector matches, in their order."""
+        """Yields the items that the selector matches, in their order."""
         if selector is None:
             return
 
-        options = [[self._positions(term) for term in terms] for terms in _requirements(selector)]
-        fewest = min(options, key=lambda sets: sum(map(len, sets)), default=None)
-        positions = set(range(len(self.items))) if fewest is None else set[int]().union(*fewest)
-        for sets in options:
-            if len(sets) == 1:
-                positions &= sets[0]
-
-        for position in sorted(positions):
+        for position in sorted(self._candidates(selector)):
             labels, item = self.items[position]
             if selects(selector, labels):
                 yield item
+
+    def _candidates(self, selector: Mapping[str, Any]) -> set[int]:
+        """Returns positions among which are those of all items that the selector matches."""
+        # For each requirement, the positions of each term that satisfies it.
+        requirements = []
+        for terms in _requirements(selector):
+            requirements.append([self._positions(term) for term in terms])
+        if not requirements:
+            return set(range(len(self.items)))
+
+        rarest = min(requirements, key=lambda sets: sum(map(len, sets)))
+        positions = set[int]().union(*rarest)
+        for sets in requirements:
+            if len(sets) == 1:  # for several terms, `selects` is cheaper than their union
+                positions &= sets[0]
+        return positions
 
 
 class SelectorIndex(Generic[T]):
@@ -80,33 +93,47 @@ class SelectorIndex(Generic[T]):
     def __init__(self, items: Iterable[tuple[Selector, T]]) -> None:
         self._items = [(selector, item) for selector, item in items if selector is not None]
         requirements = [list(_requirements(selector)) for selector, _ in self._items]
-        uses = Counter(term for lists in requirements for terms in lists for term in terms)
-        self._positions: defaultdict[Term | None, list[int]] = defaultdict(list)
-        for position, lists in enumerate(requirements):
-            rarest = min(lists, key=lambda terms: sum(uses[term] for term in terms), default=None)
-            anchors: Sequence[Term | None] = (None,) if rarest is None else rarest
-            for term in anchors:
-                self._positions[term].append(position)
 
-        self._keys = {key for key, _ in uses} | {
-            rule.get("key")
-            for selector, _ in self._items
-            for rule in selector.get("matchExpressions") or []
-        }
+        uses = Counter[Term]()
+        for terms in chain.from_iterable(requirements):
+            uses.update(terms)
+
+        def frequency(terms: list[Term]) -> int:
+            return sum(uses[term] for term in terms)
+
+        self._positions: defaultdict[Term | None, list[int]] = defaultdict(list)
+        for position, of_selector in enumerate(requirements):
+            if of_selector:
+                for term in min(of_selector, key=frequency):
+                    self._positions[term].append(position)
+            else:  # it requires no label, so it is a candidate for all labels
+                self._positions[None].append(position)
+
+        # The labels that any selector reads, also with NotIn or DoesNotExist.
+        self._keys = {key for key, _ in uses}
+        for selector, _ in self._items:
+            self._keys.update(rule.get("key") for rule in selector.get("matchExpressions") or [])
+
         self._matches: dict[tuple[tuple[str, str], ...], tuple[int, ...]] = {}
 
     def matching(self, *label_sets: Mapping[str, str]) -> list[T]:
-        """The items whose selector matches any of the sets of labels, in their order."""
+        """Returns the items whose selector matches any of the sets of labels, in their order."""
+        if not self._items:
+            return []
+
         positions: set[int] = set()
-        for labels in label_sets if self._items else ():
-            used = tuple(label for label in labels.items() if label[0] in self._keys)
-            if used not in self._matches:
-                candidates = (
-                    p for term in (None, *_terms(labels)) for p in self._positions.get(term, ())
-                )
-                self._matches[used] = tuple(
-                    p for p in candidates if selects(self._items[p][0], labels)
-                )
-            positions.update(self._matches[used])
+        for labels in label_sets:
+            # Sets that differ only in labels that no selector reads share one result.
+            relevant = tuple(label for label in labels.items() if label[0] in self._keys)
+            if relevant not in self._matches:
+                self._matches[relevant] = tuple(self._matching_positions(labels))
+            positions.update(self._matches[relevant])
 
         return [self._items[position][1] for position in sorted(positions)]
+
+    def _matching_positions(self, labels: Mapping[str, str]) -> Iterator[int]:
+        for term in (None, *_terms(labels)):
+            for position in self._positions.get(term, ()):
+                selector, _ = self._items[position]
+                if selects(selector, labels):
+                    yield position

@@ -97,9 +97,11 @@ class Snapshot:
         return value
 
     def release(self) -> None:
+        """Drops the large results of `derived`."""
         self._large = {}
 
     def forget(self) -> None:
+        """Clears the cache."""
         with self._lock:
             self._lists.clear()
             self._derived.clear()

@@ -147,11 +147,13 @@ def skipped(obj: Mapping[str, Any]) -> str:
     }:
         # The rules for a kind do not apply to a custom resource with the same kind name.
         kind = built_in(obj)
-    if (name if kind == "Namespace" else namespace) in SYSTEM:
+
+    its_namespace = name if kind == "Namespace" else namespace
+    if its_namespace in SYSTEM:
         return "the namespace belongs to the cluster itself"
-    if _is_recreated(
-        kind, [owner for owner in meta.get("ownerReferences") or [] if owner.get("controller")]
-    ):
+
+    controllers = [owner for owner in meta.get("ownerReferences") or [] if owner.get("controller")]
+    if _is_recreated(kind, controllers):
         return "its owner makes it again"
 
     reserved = kind == "PriorityClass" and name.startswith("system-")

@@ -8,14 +8,11 @@ from typing import Any
 
 def controller(obj: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns the owner reference of an object's controller (there is at most one); empty if it has none."""
-    return next(
-        (
-            owner
-            for owner in obj["metadata"].get("ownerReferences") or []
-            if owner.get("controller")
-        ),
-        {},
-    )
+    owners: list[Mapping[str, Any]] = obj["metadata"].get("ownerReferences") or []
+    for owner in owners:
+        if owner.get("controller"):
+            return owner
+    return {}
 
 
 def owner_of(obj: Mapping[str, Any]) -> Mapping[str, Any]:

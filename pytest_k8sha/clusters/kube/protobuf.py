@@ -62,15 +62,18 @@ def integer(body: bytes, *path: int) -> int:
 
 def labelled(body: bytes, labels: Mapping[str, str]) -> bytes:
     """Returns the object with additional labels. They are appended, because protobuf merges a repeated message."""
-    pairs = b"".join(
-        _field(_LABELS, _field(1, name.encode()) + _field(2, value.encode()))
-        for name, value in labels.items()
-    )
-    parts = [
-        _field(number, value + _field(_METADATA, pairs) if number == _RAW else value)
-        for number, value in _fields(body[len(MAGIC) :])
-    ]
-    return MAGIC + b"".join(parts)
+    entries = []
+    for name, text in labels.items():
+        # A map entry is a message whose field 1 is the key, and field 2 the value.
+        entry = _field(1, name.encode()) + _field(2, text.encode())
+        entries.append(_field(_LABELS, entry))
+    metadata = _field(_METADATA, b"".join(entries))
+
+    parts = [MAGIC]
+    for number, value in _fields(body[len(MAGIC) :]):
+        content = value + metadata if number == _RAW else value
+        parts.append(_field(number, content))
+    return b"".join(parts)
 
 
 def _fields(data: bytes) -> Iterator[tuple[int, bytes]]:

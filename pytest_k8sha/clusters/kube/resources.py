@@ -43,6 +43,7 @@ class Resource:
         return self._typed(self.client.request("GET", self.kind.path(namespace, name, subresource)))
 
     def find(self, name: str, namespace: str = "") -> Object | None:
+        """Returns the object, or None if it does not exist."""
         with ApiError.suppress(404):
             return self.get(name, namespace)
         return None

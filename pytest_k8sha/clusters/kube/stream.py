@@ -21,7 +21,7 @@ class Stream(WSClient):
         Replaces the library's method: release 36 reads one frame and then waits on the socket, even if the next frame
         arrived in the same TLS record.
         """
-        while self._connected and self._arrived(timeout):
+        while self._connected and self._wait_for_data(timeout):
             timeout = 0
             kind, frame = self.sock.recv_data_frame(control_frame=True)
             data = bytes(frame.data or b"")
@@ -34,13 +34,13 @@ class Stream(WSClient):
             else:
                 self._channels[data[0]] = self._channels.get(data[0], b"") + data[1:]
 
-    def _arrived(self, timeout: float) -> bool:
+    def _wait_for_data(self, timeout: float) -> bool:
         if not self.sock.connected:
             self._connected = False
             return False
 
         socket = self.sock.sock
-        if getattr(socket, "pending", int)():  # what TLS has decrypted already
+        if hasattr(socket, "pending") and socket.pending():  # what TLS has decrypted already
             return True
 
         poll = select.poll()

@@ -76,13 +76,15 @@ def run(
     Raises `ProgramFailed` with kubectl's error output, or `ProgramUnavailable`.
     """
     line = split(arguments)
-    target_namespace = (
-        namespace() if not _has(line, _NAMESPACE) and _is_namespaced(client, line) else ""
-    )
-    formatted = _has(line, _OUTPUT)
-    wants_json = line[:1] and line[0] in AS_JSON and not formatted
-    # Insert before "--": the arguments after it belong to another program.
-    command = ["kubectl", *line[:1], *(["--output=json"] if wants_json else []), *line[1:]]
+    target_namespace = ""
+    if not _has_option(line, _NAMESPACE) and _is_namespaced(client, line):
+        target_namespace = namespace()
+
+    command = ["kubectl", *line]
+    if line and line[0] in AS_JSON and not _has_option(line, _OUTPUT):
+        # Right after the verb: the arguments after "--" belong to another program.
+        command.insert(2, "--output=json")
+
     try:
         with temporary.folder() as folder:
             env = {
@@ -121,14 +123,16 @@ def _kubeconfig_files(kubeconfig: Path, namespace: str, folder: Path) -> str:
     return os.pathsep.join(str(folder / file) for file in ("context", "cluster"))
 
 
-def _has(line: Sequence[str], options: Sequence[str]) -> bool:
+def _has_option(line: Sequence[str], options: Sequence[str]) -> bool:
     """Whether one of the options is given: ``-n NAME``, ``-nNAME``, ``--namespace NAME``, ``--namespace=NAME``."""
-    arguments = line[: line.index("--")] if "--" in line else line
-    names = (
-        argument.partition("=")[0] if argument.startswith("--") else argument[:2]
-        for argument in arguments
-    )
-    return any(name in options for name in names)
+    for argument in line:
+        if argument == "--":  # the rest belongs to another program
+            break
+
+        name = argument.partition("=")[0] if argument.startswith("--") else argument[:2]
+        if name in options:
+            return True
+    return False
 
 
 def _is_namespaced(client: Client, line: Sequence[str]) -> bool:

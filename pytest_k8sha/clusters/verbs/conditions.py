@@ -53,23 +53,15 @@ def parse(text: str | Callable[[Object], Any]) -> Goal:
     if callable(text):
         from pytest_k8sha.core.condition_source import expression
 
-        return Goal(f"satisfies {expression(text)}", _by(text))
+        return Goal(f"satisfies {expression(text)}", _judge_by_function(text))
 
     phrase = text.strip()
     if phrase in {"", "ready"}:
-        return Goal(
-            "is ready", lambda obj: (False, ABSENT) if obj is None else readiness(obj), ready=True
-        )
-
+        return Goal("is ready", _judge_readiness, ready=True)
     if phrase == "create":
-        return Goal(
-            "exists", lambda obj: (obj is not None, "it exists" if obj else ABSENT), starting=False
-        )
-
+        return Goal("exists", _judge_existence, starting=False)
     if phrase == "delete":
-        return Goal(
-            "is gone", lambda obj: (obj is None, _remains(obj) if obj else ABSENT), starting=False
-        )
+        return Goal("is gone", _judge_deletion, starting=False)
 
     if re.fullmatch(r"(condition=[^=\s]+|[A-Za-z]\w*)(=\w+)?", phrase):
         name, _, status = phrase.removeprefix("condition=").partition("=")
@@ -87,7 +79,25 @@ def parse(text: str | Callable[[Object], Any]) -> Goal:
     return _field(match["path"], match["value"])
 
 
-def _by(function: Callable[[Object], Any]) -> Callable[[Object | None], Judgement]:
+def _judge_readiness(obj: Object | None) -> Judgement:
+    if obj is None:
+        return False, ABSENT
+    return readiness(obj)
+
+
+def _judge_existence(obj: Object | None) -> Judgement:
+    if obj is None:
+        return False, ABSENT
+    return True, "it exists"
+
+
+def _judge_deletion(obj: Object | None) -> Judgement:
+    if obj is None:
+        return True, ABSENT
+    return False, _remains(obj)
+
+
+def _judge_by_function(function: Callable[[Object], Any]) -> Callable[[Object | None], Judgement]:
     def judge(obj: Object | None) -> Judgement:
         if obj is None:
             return False, ABSENT
@@ -180,11 +190,11 @@ def readiness(obj: Object) -> Judgement:
     is_observed = "observedGeneration" in status
     available = status.get("availableReplicas") or 0
     # Custom resources reuse these names. Only those with a pod template also keep the status fields.
-    match (
-        obj["kind"]
-        if group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec
-        else ""
-    ):
+    has_standard_status = (
+        group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec
+    )
+    kind = obj["kind"] if has_standard_status else ""
+    match kind:
         case "Deployment":
             updated = status.get("updatedReplicas") or 0
             total = status.get("replicas") or 0

@@ -8,7 +8,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, condition, is_serving, is_terminated
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    condition,
+    container_statuses,
+    is_being_deleted,
+    is_serving,
+    is_terminated,
+)
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 
@@ -70,31 +77,29 @@ def of_pods(
     neighbours = list(neighbours)
     events = list(events)
     for pod in pods:
-        if is_serving(pod) or pod["metadata"].get("deletionTimestamp"):
-            continue
+        if not is_serving(pod) and not is_being_deleted(pod):
+            yield from _of_pod(pod, neighbours, events)
 
-        scheduled = condition(pod, "PodScheduled")
-        if scheduled.get("status") == "False":
-            yield _unschedulable(pod, scheduled, neighbours, events)
 
-        status = pod.get("status") or {}
-        if status.get("phase") == "Failed" and not status.get("containerStatuses"):
-            yield Failure(
-                _name(pod), status.get("reason", "Failed"), status.get("message", ""), "", 0.0
-            )
+def _of_pod(pod: Object, neighbours: list[Object], events: list[Object]) -> Iterator[Failure]:
+    scheduled = condition(pod, "PodScheduled")
+    if scheduled.get("status") == "False":
+        yield _unschedulable(pod, scheduled, neighbours, events)
 
-        specs = {
-            c["name"]: c
-            for group in ("initContainers", "containers")
-            for c in pod["spec"].get(group) or []
-        }
-        for container in [
-            *(status.get("initContainerStatuses") or []),
-            *(status.get("containerStatuses") or []),
-        ]:
-            failure = _of_container(
-                pod, specs.get(container["name"], {}), container, neighbours, events
-            )
+    status = pod.get("status") or {}
+    if status.get("phase") == "Failed" and not status.get("containerStatuses"):
+        reason = status.get("reason", "Failed")
+        yield Failure(_name(pod), reason, status.get("message", ""), remedy="", timeout=0.0)
+
+    specs = {}
+    for key in ("initContainers", "containers"):
+        for spec in pod["spec"].get(key) or []:
+            specs[spec["name"]] = spec
+
+    for key in ("initContainerStatuses", "containerStatuses"):
+        for container in status.get(key) or []:
+            spec = specs.get(container["name"], {})
+            failure = _of_container(pod, spec, container, neighbours, events)
             if failure:
                 yield failure
 
@@ -110,64 +115,90 @@ def _of_container(
     neighbours: list[Object],
     events: list[Object],
 ) -> Failure | None:
+    """Returns why a container does not run; None if nothing has failed so far."""
     state = status.get("state") or {}
     waiting = state.get("waiting") or {}
-    ended = state.get("terminated") or {}
     reason = "CrashLoopBackOff" if in_crash_loop(status) else waiting.get("reason", "")
     message = waiting.get("message", "")
-    subject = f"{_name(pod)}, container {status['name']}"
+    name = status["name"]
+    subject = f"{_name(pod)}, container {name}"
+
     if reason in IMAGES | NO_IMAGE:
-        # kubelets before 1.32 do not repeat the cause.
-        if reason == "ImagePullBackOff" and message.count(": ") < 1:
-            message = _last(events, pod, "Failed", "pull image") or message
+        # Kubelets before 1.32 do not repeat the cause.
+        if reason == "ImagePullBackOff" and ": " not in message:
+            message = _last_event(events, pod, "Failed", "pull image") or message
 
-        certain = reason in NO_IMAGE or bool(_REFUSED.search(message))
-        return Failure(
-            subject,
-            reason,
-            message,
-            _of_image(spec),
-            0.0 if certain else SOON,
-            container=status["name"],
-        )
+        is_permanent = reason in NO_IMAGE or _REFUSED.search(message)
+        timeout = 0.0 if is_permanent else SOON
+        return Failure(subject, reason, message, _image_remedy(spec), timeout, container=name)
 
-    last = ended or (status.get("lastState") or {}).get("terminated") or {}
-    owners = [owner.get("kind") for owner in pod["metadata"].get("ownerReferences") or []]
-    where = {"pod": pod["metadata"]["name"], "container": status["name"]}
     if reason in {"CrashLoopBackOff", "RunContainerError", "CreateContainerError"}:
-        message = " ".join(
-            filter(None, [_end_of(last), message if reason != "CrashLoopBackOff" else ""])
-        )
-        if (
-            _UNSTARTABLE.search(f"{last.get('message', '')} {message}")
-            and last.get("reason") != "Error"
-        ):
-            remedy = (
-                "correct `command` and `args`, or build the image for the nodes' CPU architecture"
-            )
-            return Failure(subject, reason, message, remedy, 0.0, **where)
-
-        certain = (
-            "Job" not in owners
-            and status.get("restartCount", 0) > 0
-            and _alone(pod, last, neighbours)
-        )
-        remedy = (
-            "the log has the cause; `previous=True` returns the log from before the last restart"
-        )
-        return Failure(subject, reason, message, remedy, 0.0 if certain else NEVER, **where)
+        return _of_crash(pod, status, reason, message, neighbours)
 
     if reason == "CreateContainerConfigError":
         remedy = "create the missing object in the namespace of the pod"
-        return Failure(subject, reason, message, remedy, container=status["name"])
+        return Failure(subject, reason, message, remedy, container=name)
 
+    ended = state.get("terminated") or {}
     if ended.get("exitCode") and pod["spec"].get("restartPolicy") == "Never":
-        permanent_after = NEVER if owners else 0.0  # its controller may create a replacement
-        remedy = "the log has the cause"
+        may_be_replaced = pod["metadata"].get("ownerReferences")
         return Failure(
-            subject, ended.get("reason", "Error"), _end_of(ended), remedy, permanent_after, **where
+            subject,
+            reason=ended.get("reason", "Error"),
+            message=_describe_termination(ended),
+            remedy="the log has the cause",
+            timeout=NEVER if may_be_replaced else 0.0,
+            pod=pod["metadata"]["name"],
+            container=name,
         )
     return None
+
+
+def _of_crash(
+    pod: Object,
+    status: Mapping[str, Any],
+    reason: str,
+    waiting_message: str,
+    neighbours: list[Object],
+) -> Failure:
+    """Returns the failure of a container that crashes, or that the runtime cannot start."""
+    last = _termination(status, "state") or _termination(status, "lastState")
+    parts = [_describe_termination(last)]
+    if reason != "CrashLoopBackOff":  # its message only gives the delay
+        parts.append(waiting_message)
+    message = " ".join(part for part in parts if part)
+
+    # With the reason Error the program has run, and the text may be its own output.
+    texts = f"{last.get('message', '')} {message}"
+    if _UNSTARTABLE.search(texts) and last.get("reason") != "Error":
+        remedy = "correct `command` and `args`, or build the image for the nodes' CPU architecture"
+        is_permanent = True
+    else:
+        remedy = (
+            "the log has the cause; `previous=True` returns the log from before the last restart"
+        )
+        owner_kinds = [owner.get("kind") for owner in pod["metadata"].get("ownerReferences") or []]
+        is_permanent = (
+            "Job" not in owner_kinds
+            and status.get("restartCount", 0) > 0
+            and _started_after_neighbours(pod, last, neighbours)
+        )
+
+    return Failure(
+        f"{_name(pod)}, container {status['name']}",
+        reason,
+        message,
+        remedy,
+        timeout=0.0 if is_permanent else NEVER,
+        pod=pod["metadata"]["name"],
+        container=status["name"],
+    )
+
+
+def _termination(status: Mapping[str, Any], field: str) -> Mapping[str, Any]:
+    """Returns the termination in a container's ``state`` or ``lastState``; empty if it has none."""
+    state = status.get(field) or {}
+    return state.get("terminated") or {}
 
 
 def in_crash_loop(status: Mapping[str, Any]) -> bool:
@@ -177,7 +208,7 @@ def in_crash_loop(status: Mapping[str, Any]) -> bool:
     if (state.get("waiting") or {}).get("reason") == "CrashLoopBackOff":
         return True
 
-    ends = [state.get("terminated") or {}, (status.get("lastState") or {}).get("terminated") or {}]
+    ends = [_termination(status, "state"), _termination(status, "lastState")]
     crashes = [
         seconds_of(end["finishedAt"]) for end in ends if end.get("finishedAt") and _is_crash(end)
     ]
@@ -192,7 +223,7 @@ def _is_crash(terminated: Mapping[str, Any]) -> bool:
     )
 
 
-def _end_of(terminated: Mapping[str, Any]) -> str:
+def _describe_termination(terminated: Mapping[str, Any]) -> str:
     if not terminated:
         return ""
     killed = (
@@ -202,14 +233,14 @@ def _end_of(terminated: Mapping[str, Any]) -> str:
     return f"ended with exit code {terminated.get('exitCode')}{killed}{message}"
 
 
-def _alone(crashed: Object, last: Mapping[str, Any], neighbours: list[Object]) -> bool:
-    """Whether everything else had already started when the container last started."""
+def _started_after_neighbours(
+    crashed: Object, last: Mapping[str, Any], neighbours: list[Object]
+) -> bool:
+    """Whether everything else had already started when the container last started. Only then can its crash not be
+    due to a dependency that was still missing."""
     began = seconds_of(last["startedAt"]) if last.get("startedAt") else 0.0
-    if (
-        began
-        < seconds_of(crashed["status"].get("startTime") or crashed["metadata"]["creationTimestamp"])
-        + SETTLED
-    ):
+    pod_start = crashed["status"].get("startTime") or crashed["metadata"]["creationTimestamp"]
+    if began < seconds_of(pod_start) + SETTLED:
         return False
 
     for pod in neighbours:
@@ -217,33 +248,45 @@ def _alone(crashed: Object, last: Mapping[str, Any], neighbours: list[Object]) -
         if is_terminated(pod) or ready.get("status") == "True":
             if ready.get("lastTransitionTime") and seconds_of(ready["lastTransitionTime"]) > began:
                 return False
-        elif not any(map(in_crash_loop, (pod.get("status") or {}).get("containerStatuses") or [])):
-            return False
+        elif not any(in_crash_loop(status) for status in container_statuses(pod)):
+            return False  # it is still starting
     return True
 
 
-def _of_image(spec: Mapping[str, Any]) -> str:
+def _image_remedy(spec: Mapping[str, Any]) -> str:
     image = str(spec.get("image", "the image"))
     if spec.get("imagePullPolicy") != "Always":
         return (
             f"push {image} to its registry, correct its name, or build it on this machine: an image of the container "
             "engine is copied to a kind cluster when a manifest that names it is applied"
         )
-    untagged = "@" not in image and (
-        image.endswith(":latest") or ":" not in image.rpartition("/")[2]
+
+    advice = (
+        f"the registry is asked for {image} although the node may have it; "
+        "set imagePullPolicy: IfNotPresent"
     )
-    return (
-        f"its imagePullPolicy is Always{', the default of the tag latest' if untagged else ''}: the registry is asked "
-        f"for {image} although the node may have it; set imagePullPolicy: IfNotPresent"
-        f"{', or give the image another tag' if untagged else ''}"
-    )
+    if _has_tag_latest(image):
+        return (
+            f"its imagePullPolicy is Always, the default of the tag latest: {advice}, "
+            "or give the image another tag"
+        )
+    return f"its imagePullPolicy is Always: {advice}"
+
+
+def _has_tag_latest(image: str) -> bool:
+    """Whether an image without a digest has the tag ``latest``, or no tag, which means the same."""
+    if "@" in image:
+        return False
+
+    last_part = image.rpartition("/")[2]  # an earlier colon belongs to the registry's port
+    return last_part.endswith(":latest") or ":" not in last_part
 
 
 def _unschedulable(
     pod: Object, scheduled: Mapping[str, Any], neighbours: list[Object], events: list[Object]
 ) -> Failure:
     message = str(scheduled.get("message", ""))
-    transient = any(_last(events, pod, reason) for reason in _SCALING) or any(
+    transient = any(_last_event(events, pod, reason) for reason in _SCALING) or any(
         part in message
         for part in ("PersistentVolumeClaim", "persistentvolumeclaim", "not-ready", "unreachable")
     )
@@ -275,7 +318,7 @@ def of_creation(
         str(replica_failure.get("message", "")) if replica_failure.get("status") == "True" else ""
     )
     if not replica_failure:  # a StatefulSet, DaemonSet or Job only has events
-        message = _last(list(events), owner, "FailedCreate", since=max(created, default=""))
+        message = _last_event(list(events), owner, "FailedCreate", since=max(created, default=""))
     if not message:
         return None
 
@@ -297,17 +340,22 @@ def of_creation(
     )
 
 
-def _last(events: list[Object], about: Object, reason: str, part: str = "", since: str = "") -> str:
-    """Returns the message of an object's latest matching event, if it is later than ``since``."""
-    messages = [
-        (
-            str(event.get("lastTimestamp") or event.get("eventTime") or ""),
-            str(event.get("message", "")),
-        )
-        for event in events
-        if event.get("reason") == reason
-        and (event.get("involvedObject") or {}).get("uid") == about["metadata"].get("uid")
-        and part in str(event.get("message", ""))
-    ]
-    when, message = max(messages, default=("", ""))
-    return message if when > since or not since else ""
+def _last_event(
+    events: list[Object], about: Object, reason: str, part: str = "", since: str = ""
+) -> str:
+    """Returns the message of an object's latest event with this reason and ``part``, if it is later than ``since``."""
+    matches = []
+    for event in events:
+        involved = event.get("involvedObject") or {}
+        if event.get("reason") != reason or involved.get("uid") != about["metadata"].get("uid"):
+            continue
+
+        time = str(event.get("lastTimestamp") or event.get("eventTime") or "")
+        message = str(event.get("message", ""))
+        if part in message:
+            matches.append((time, message))
+
+    time, message = max(matches, default=("", ""))
+    if since and time <= since:
+        return ""
+    return message

@@ -46,15 +46,18 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
 
 def replica_set(client: Client, deployment: Object) -> Object | None:
     """Returns the ReplicaSet of a Deployment's current template; None until the controller has created it."""
-    owned = [
-        rs
-        for rs in client.resource("apps/v1", "ReplicaSet").list(deployment["metadata"]["namespace"])
-        if any(
-            o.get("uid") == deployment["metadata"]["uid"]
-            for o in rs["metadata"].get("ownerReferences") or []
-        )
-    ]
-    return max(owned, key=lambda rs: int(annotations_of(rs).get(REVISION, 0)), default=None)
+    metadata = deployment["metadata"]
+    owned = []
+    for candidate in client.resource("apps/v1", "ReplicaSet").list(metadata["namespace"]):
+        owners = candidate["metadata"].get("ownerReferences") or []
+        if any(owner.get("uid") == metadata["uid"] for owner in owners):
+            owned.append(candidate)
+
+    return max(owned, key=_revision, default=None)
+
+
+def _revision(obj: Object) -> int:
+    return int(annotations_of(obj).get(REVISION, 0))
 
 
 def current_pods(client: Client, obj: Object) -> list[Object]:

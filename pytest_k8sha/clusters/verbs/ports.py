@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 
@@ -21,14 +22,14 @@ def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]
 
     Raises `UsageError` for an undeclared port, and `Inconclusive` while no pod is running.
     """
-    target = _target(obj, port) if obj["kind"] == "Service" else port
+    target = _target_port(obj, port) if obj["kind"] == "Service" else port
     pods = [pod for pod in pods_of(client, obj) if is_running(pod)]
     if not pods:
         raise Inconclusive(f"{obj['kind']} {obj['metadata']['name']} has no running pod")
     if isinstance(target, int) and target:
         return pods[0], target
 
-    ports = [p for container in _containers(pods[0]) for p in container.get("ports") or []]
+    ports = _declared_ports(pods[0])
     for declared in ports:
         if target in {0, declared.get("name")}:
             return pods[0], int(declared["containerPort"])
@@ -40,16 +41,18 @@ def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]
 
 
 def is_running(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get(
-        "deletionTimestamp"
-    )
+    """Whether a pod is in the phase Running, and is not being deleted."""
+    return value_at(pod, "status.phase") == "Running" and not is_being_deleted(pod)
 
 
-def _containers(pod: Object) -> list[dict[str, Any]]:
-    return [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
+def _declared_ports(pod: Object) -> list[dict[str, Any]]:
+    ports: list[dict[str, Any]] = []
+    for container in [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]:
+        ports += container.get("ports") or []
+    return ports
 
 
-def _target(service: Object, port: int | str) -> int | str:
+def _target_port(service: Object, port: int | str) -> int | str:
     ports = service["spec"].get("ports") or []
     for declared in ports:
         if port in {0, declared["port"], declared.get("name")}:

@@ -96,12 +96,11 @@ class Verbs:
         if not target.namespace and target.namespaced:
             target = ObjectName.parse(self.client, reference, self.namespace)
 
-        # Any worker's.
-        candidate = target.namespace in self.guard.namespaces or target.namespace.startswith(
-            "k8sha-"
-        )
-        if self.note_namespace and candidate and self.guard.owns(target.namespace):
-            self.note_namespace(target.namespace)
+        # `owns` may send a request, so ask it only about namespaces that any worker of the run may have created.
+        where = target.namespace
+        may_be_ours = where in self.guard.namespaces or where.startswith("k8sha-")
+        if self.note_namespace and may_be_ours and self.guard.owns(where):
+            self.note_namespace(where)
         return target
 
     def require_real_pods(self, verb: str) -> None:
@@ -215,7 +214,7 @@ class Verbs:
         A string is split using shell syntax, but no shell runs.
         """
         self.require_real_pods("execute")
-        pod = self._running(self._target(reference, namespace))
+        pod = self._running_pod(self._target(reference, namespace))
         argv = shlex.split(command) if isinstance(command, str) else command
         meta = pod["metadata"]
         return execute(
@@ -252,11 +251,12 @@ class Verbs:
             "sinceSeconds": since and max(1, round(since)),
             "previous": previous or None,
         }
-        return "".join(
-            container_logs.read(self.client, pod, name, **query)
-            for pod in pods_of(self.client, obj)
-            for name in container_logs.containers_of(pod, container, restarted=previous)
-        )
+
+        logs = []
+        for pod in pods_of(self.client, obj):
+            for name in container_logs.containers_of(pod, container, restarted=previous):
+                logs.append(container_logs.read(self.client, pod, name, **query))
+        return "".join(logs)
 
     def events(self, reference: Reference | None = None, namespace: str = "") -> list[Object]:
         """Returns the events of a namespace or of one object, oldest first.
@@ -278,7 +278,7 @@ class Verbs:
         if reference is not None:
             kind = self._target(reference, namespace).resource.kind.kind
             events = [event for event in events if event["involvedObject"].get("kind") == kind]
-        return sorted(events, key=_time)
+        return sorted(events, key=_last_seen)
 
     def forward(
         self,
@@ -300,7 +300,7 @@ class Verbs:
         """
         self.require_real_pods("forward")
         target = self._target(reference, namespace)
-        self._running(target, timeout)
+        self._running_pod(target, timeout)
         return _forwarded(partial(PortForward, self._connector(target, port), local_port), scheme)
 
     def proxy(
@@ -316,7 +316,7 @@ class Verbs:
         """
         self.require_real_pods("proxy")
         target = self._target(reference, namespace)
-        self._running(target, timeout)
+        self._running_pod(target, timeout)
         return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
@@ -361,7 +361,7 @@ class Verbs:
             self._wait(target, conditions.parse(""), timeout)
 
     def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
-        # simulated pods do not crash.
+        # Simulated pods do not crash.
         steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY
         wait = Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
         obj = wait.run(timeout)
@@ -369,16 +369,18 @@ class Verbs:
             self.applied_objects.discard(obj)
         return obj
 
-    def _running(self, target: ObjectName, timeout: float = START) -> Object:
+    def _running_pod(self, target: ObjectName, timeout: float = START) -> Object:
         """Returns a running pod of the object, preferably a ready one."""
         chosen: list[Object] = []
 
         def judge(obj: Object | None) -> tuple[bool, str]:
-            pods = pods_of(self.client, obj) if obj else []
-            chosen[:] = filter(is_running, pods)
-            return bool(
-                chosen
-            ), f"{len(pods)} pods, none of them runs" if obj else conditions.ABSENT
+            nonlocal chosen
+            if not obj:
+                return False, conditions.ABSENT
+
+            pods = pods_of(self.client, obj)
+            chosen = [pod for pod in pods if is_running(pod)]
+            return bool(chosen), f"{len(pods)} pods, none of them runs"
 
         self._wait(target, conditions.Goal("has a pod that runs", judge), timeout)
         # A cluster can have both kinds of nodes.
@@ -392,7 +394,7 @@ def _forwarded(listen: Callable[[], PortForward], scheme: str) -> Iterator[str]:
         yield f"{scheme}://{HOST}:{listening.port}"
 
 
-def _time(event: Object) -> str:
+def _last_seen(event: Object) -> str:
     """Returns when an event was last seen, from the fields of the old or the new API, or else its creation time."""
     return str(
         event.get("lastTimestamp")

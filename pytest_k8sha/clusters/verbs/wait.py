@@ -112,21 +112,13 @@ class Wait:
         now = clock.now()
         if self._ready_since is None:
             self._ready_since = now
-        if (
-            not self.steady
-            or obj["kind"] not in WITH_PODS
-            or now - self._ready_since >= self.steady
-        ):
+
+        if not self.steady or obj["kind"] not in WITH_PODS:
+            return False
+        if now - self._ready_since >= self.steady:
             return False
 
-        return any(
-            any("readinessProbe" not in container for container in pod["spec"]["containers"])
-            and clock.epoch()
-            - seconds_of(condition(pod, "Ready").get("lastTransitionTime") or NEVER)
-            < RECENT
-            for pod in current_pods(self.client, obj)
-            if (pod.get("status") or {}).get("phase") == "Running"
-        )
+        return any(_just_started_without_probe(pod) for pod in current_pods(self.client, obj))
 
     def _end_if_certain(self, look: Look) -> None:
         now = clock.now()
@@ -210,3 +202,15 @@ def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     reason = str(ended.get("reason", "Failed"))
     message = str(ended.get("message", ""))
     return failures.Failure(subject, reason, message, remedy, 0.0, pod, container)
+
+
+def _just_started_without_probe(pod: Object) -> bool:
+    """Whether a running pod became ready only recently, and has a container without a readinessProbe."""
+    status = pod.get("status") or {}
+    if status.get("phase") != "Running":
+        return False
+    if all("readinessProbe" in container for container in pod["spec"]["containers"]):
+        return False
+
+    ready_since = seconds_of(condition(pod, "Ready").get("lastTransitionTime") or NEVER)
+    return clock.epoch() - ready_since < RECENT

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -81,6 +81,8 @@ def all_of(
 
 
 class _Writer:
+    """Writes the configuration files of each program, and returns its command."""
+
     def __init__(
         self,
         layout: Layout,
@@ -97,15 +99,16 @@ class _Writer:
     def _command(
         self, component: str, member: int, flags: Mapping[str, object], **fields: Any
     ) -> Command:
-        texts = {
-            key: str(value).lower() if isinstance(value, bool) else value
-            for key, value in flags.items()
-        }
-        arguments = [f"--{key}={text}" for key, text in texts.items() if text is not None]
-        log = str(self._layout.log(f"{component}-{member}"))
-        return Command(
-            component, member, [str(self._programs[component]), *arguments], log, **fields
-        )
+        """Returns the command with these flags. A flag whose value is None is left out."""
+        argv = [str(self._programs[component])]
+        for name, value in flags.items():
+            if isinstance(value, bool):
+                argv.append(f"--{name}={str(value).lower()}")
+            elif value is not None:
+                argv.append(f"--{name}={value}")
+
+        log = self._layout.log(f"{component}-{member}")
+        return Command(component, member, argv, str(log), **fields)
 
     def _config(self, name: str, content: object) -> Path:
         path = self._layout.config / name
@@ -148,76 +151,86 @@ class _Writer:
 
         env = {"HTTPS_PROXY": f"http://127.0.0.1:{member.peer_proxy}"} if member.peer_proxy else {}
         return self._command(
-            ETCD, member.index, {**flags, **_further(self._options.etcd_args)}, env=env
+            ETCD, member.index, {**flags, **_parse_flags(self._options.etcd_args)}, env=env
         )
 
     def apiserver(self, member: Member) -> Command:
         options = self._options
         pki = self._pki
-        admission = [
-            name
-            for name in ("NodeRestriction", *options.admission_on)
-            if name not in options.admission_off
-        ]
+        etcd_port = member.store_proxy or member.etcd_client
         flags: dict[str, object] = {
             "advertise-address": member.advertised,
             "bind-address": "127.0.0.1",
             "secure-port": member.api,
             "allow-privileged": True,
-            "authorization-mode": ",".join(options.authorization) or None,
+            "authorization-mode": _list_flag(options.authorization),
             "anonymous-auth": None if options.anonymous_auth else False,
             "client-ca-file": pki / "ca.crt",
             "default-not-ready-toleration-seconds": options.toleration,
             "default-unreachable-toleration-seconds": options.toleration,
-            "enable-admission-plugins": ",".join(dict.fromkeys(admission)) or None,
-            "disable-admission-plugins": ",".join(options.admission_off) or None,
-            "etcd-servers": f"https://127.0.0.1:{member.store_proxy or member.etcd_client}",
+            "enable-admission-plugins": _list_flag(self._admission_plugins()),
+            "disable-admission-plugins": _list_flag(options.admission_off),
+            "etcd-servers": f"https://127.0.0.1:{etcd_port}",
             "etcd-cafile": pki / "etcd-ca.crt",
             "etcd-certfile": pki / "etcd-client.crt",
             "etcd-keyfile": pki / "etcd-client.key",
             "endpoint-reconciler-type": "lease",
             # The last value wins.
-            "feature-gates": ",".join((*self._gates, *options.feature_gates)) or None,
+            "feature-gates": _list_flag([*self._gates, *options.feature_gates]),
             # No node has an address of this type, so the API server never connects to a simulated node.
             "kubelet-preferred-address-types": "ExternalDNS",
-            "proxy-client-cert-file": pki / "front-proxy-client.crt",
-            "proxy-client-key-file": pki / "front-proxy-client.key",
-            "requestheader-allowed-names": "front-proxy-client",
-            "requestheader-client-ca-file": pki / "front-proxy-ca.crt",
-            "requestheader-extra-headers-prefix": "X-Remote-Extra-",
-            "requestheader-group-headers": "X-Remote-Group",
-            "requestheader-username-headers": "X-Remote-User",
-            "service-account-issuer": "https://kubernetes.default.svc.cluster.local",
-            "service-account-key-file": pki / "sa.pub",
-            "service-account-signing-key-file": pki / "sa.key",
+            **self._aggregation_flags(),
+            **self._service_account_flags(),
             "service-cluster-ip-range": SERVICE_RANGE,
             "tls-cert-file": pki / f"apiserver-{member.index}.crt",
             "tls-private-key-file": pki / f"apiserver-{member.index}.key",
         }
         if options.encryption != "none":
-            flags["encryption-provider-config"] = self._config(
-                "encryption.json", self._encryption()
-            )
-
+            encryption = self._config("encryption.json", self._encryption())
+            flags["encryption-provider-config"] = encryption
         if options.audit != "none":
-            # Do not log the supervisor's health probes.
-            rules = [
-                {"level": "None", "users": [CLIENTS["monitor"][0]]},
-                {"level": _AUDIT[options.audit]},
-            ]
-            policy = {
-                "apiVersion": "audit.k8s.io/v1",
-                "kind": "Policy",
-                "omitStages": ["RequestReceived"],
-            }
             flags["audit-log-path"] = self._layout.audit(member.index)
-            flags["audit-policy-file"] = self._config(
-                "audit-policy.json", {**policy, "rules": rules}
-            )
+            flags["audit-policy-file"] = self._config("audit-policy.json", self._audit_policy())
+        flags |= _parse_flags(options.apiserver_args)
 
-        flags |= _further(options.apiserver_args)
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
         return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))
+
+    def _admission_plugins(self) -> list[str]:
+        """Returns the plugins to enable besides the API server's defaults."""
+        names = dict.fromkeys(["NodeRestriction", *self._options.admission_on])
+        return [name for name in names if name not in self._options.admission_off]
+
+    def _aggregation_flags(self) -> dict[str, object]:
+        """Returns the flags with which the API server passes a user's identity to an aggregated API."""
+        return {
+            "proxy-client-cert-file": self._pki / "front-proxy-client.crt",
+            "proxy-client-key-file": self._pki / "front-proxy-client.key",
+            "requestheader-allowed-names": "front-proxy-client",
+            "requestheader-client-ca-file": self._pki / "front-proxy-ca.crt",
+            "requestheader-extra-headers-prefix": "X-Remote-Extra-",
+            "requestheader-group-headers": "X-Remote-Group",
+            "requestheader-username-headers": "X-Remote-User",
+        }
+
+    def _service_account_flags(self) -> dict[str, object]:
+        return {
+            "service-account-issuer": "https://kubernetes.default.svc.cluster.local",
+            "service-account-key-file": self._pki / "sa.pub",
+            "service-account-signing-key-file": self._pki / "sa.key",
+        }
+
+    def _audit_policy(self) -> dict[str, Any]:
+        monitor, _ = CLIENTS["monitor"]
+        return {
+            "apiVersion": "audit.k8s.io/v1",
+            "kind": "Policy",
+            "omitStages": ["RequestReceived"],
+            "rules": [
+                {"level": "None", "users": [monitor]},  # the supervisor's health probes
+                {"level": _AUDIT[self._options.audit]},
+            ],
+        }
 
     def _encryption(self) -> dict[str, Any]:
         """Returns the configuration that encrypts Secrets at rest. The key is per cluster, and is deleted with it."""
@@ -253,7 +266,7 @@ class _Writer:
             "cluster-signing-cert-file": pki / "ca.crt",
             "cluster-signing-key-file": pki / "ca.key",
             "controllers": "*,bootstrapsigner,tokencleaner",
-            "feature-gates": ",".join(options.feature_gates) or None,
+            "feature-gates": _list_flag(options.feature_gates),
             "kube-api-qps": _QPS,
             "kube-api-burst": _BURST,
             "kubeconfig": kubeconfig,
@@ -266,7 +279,7 @@ class _Writer:
             "root-ca-file": pki / "ca.crt",
             "service-account-private-key-file": pki / "sa.key",
             "use-service-account-credentials": True,
-            **_further(options.controller_manager_args),
+            **_parse_flags(options.controller_manager_args),
         }
         # A leader's identity begins with its host's name, from which `LocalFaults.member_of` tells the member.
         return self._command(
@@ -288,8 +301,8 @@ class _Writer:
         flags: dict[str, object] = {
             **self._component(kubeconfig, member.scheduler),
             "config": self._config(f"scheduler-{member.index}.json", config),
-            "feature-gates": ",".join(self._options.feature_gates) or None,
-            **_further(self._options.scheduler_args),
+            "feature-gates": _list_flag(self._options.feature_gates),
+            **_parse_flags(self._options.scheduler_args),
         }
         return self._command(SCHEDULER, member.index, flags, hostname=self._layout.hostname(member))
 
@@ -338,6 +351,15 @@ class _Writer:
         return Command(KWOK, 0, arguments, str(self._layout.log(f"{KWOK}-0")), env=env)
 
 
-def _further(flags: tuple[str, ...]) -> dict[str, object]:
-    pairs = (flag.partition("=") for flag in flags)
-    return {key: value if sign else True for key, sign, value in pairs}
+def _list_flag(values: Iterable[str]) -> str | None:
+    """Returns the value of a flag that takes a list; None, which omits the flag, for an empty one."""
+    return ",".join(values) or None
+
+
+def _parse_flags(arguments: tuple[str, ...]) -> dict[str, object]:
+    """Parses the flags that the user gave as ``name=value``. A bare name means true."""
+    flags: dict[str, object] = {}
+    for argument in arguments:
+        name, has_value, value = argument.partition("=")
+        flags[name] = value if has_value else True
+    return flags

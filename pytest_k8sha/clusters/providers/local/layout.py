@@ -156,6 +156,7 @@ def files_that_go(folder: Path) -> list[Path]:
 
 
 def clean(folder: Path) -> None:
+    """Removes the files that hold keys or data."""
     for inner in folders_that_go(folder):
         shutil.rmtree(inner, ignore_errors=True)
     for file in files_that_go(folder):

@@ -60,6 +60,8 @@ class MemberPorts:
 
 
 class Links:
+    """The links between the members of one cluster."""
+
     def __init__(self, members: list[dict[str, Any]]) -> None:
         self._ends = [MemberPorts(**member) for member in members]
         count = range(len(self._ends))
@@ -94,24 +96,28 @@ class Links:
         self.delay(component, member, 0.0)
 
     def heal(self) -> None:
-        for direction in [
-            *self._peers.values(),
-            *(direction for pair in self._stores.values() for direction in pair),
-        ]:
+        for direction in self._directions().values():
             direction.change(cut=False)
 
     def as_list(self) -> list[str]:
-        directions = {
-            f"{STORE}-{a} to {STORE}-{b}": direction for (a, b), direction in self._peers.items()
-        }
+        """Describes the directions that are cut or delayed."""
+        descriptions = []
+        for name, direction in self._directions().items():
+            if not direction.open.is_set():
+                descriptions.append(f"{name}: cut")
+            elif direction.delay:
+                descriptions.append(f"{name}: {direction.delay:g} s late")
+        return descriptions
+
+    def _directions(self) -> dict[str, LinkDirection]:
+        """Returns every direction, by a name such as ``etcd-0 to etcd-1``."""
+        directions = {}
+        for (sender, receiver), direction in self._peers.items():
+            directions[f"{STORE}-{sender} to {STORE}-{receiver}"] = direction
         for index, (forth, back) in self._stores.items():
             directions[f"{SERVER}-{index} to {STORE}-{index}"] = forth
             directions[f"{STORE}-{index} to {SERVER}-{index}"] = back
-        return [
-            f"{name}: {'cut' if not direction.open.is_set() else f'{direction.delay:g} s late'}"
-            for name, direction in directions.items()
-            if not direction.open.is_set() or direction.delay
-        ]
+        return directions
 
     def _of(self, component: str, member: int) -> list[LinkDirection]:
         if not 0 <= member < len(self._ends):

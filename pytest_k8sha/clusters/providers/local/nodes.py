@@ -61,6 +61,7 @@ class Nodes:
             self._client.request("POST", "/api/v1/nodes", body=body)
 
     def ready(self) -> list[str]:
+        """Returns the names of the nodes that are Ready and accept pods."""
         items = self._client.get("/api/v1/nodes")["items"]
         return [node["metadata"]["name"] for node in items if accepts_pods(node)]
 
@@ -108,51 +109,55 @@ def manifest(index: int, options: LocalOptions, version: str) -> dict[str, Any]:
     """Returns Node number ``index``, with a round-robin zone, its own pod range, and a kubelet's status."""
     name = f"node-{index}"
     zone = f"{REGION}-{_ZONES[index % options.zones]}"
+    labels = {
+        "kubernetes.io/hostname": name,
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/arch": "amd64",
+        "node.kubernetes.io/instance-type": INSTANCE_TYPE,
+        "topology.kubernetes.io/region": REGION,
+        "topology.kubernetes.io/zone": zone,
+        HEARTBEAT_LABEL: "on",
+    }
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name, "labels": labels},
+        "spec": {
+            "podCIDR": pod_range(index),
+            "podCIDRs": [pod_range(index)],
+            "providerID": f"k8sha://{zone}/{name}",
+        },
+        "status": _status(name, index, options, version),
+    }
+
+
+def _status(name: str, index: int, options: LocalOptions, version: str) -> dict[str, Any]:
+    """Returns the status with which a kubelet would register the node."""
     capacity = {
         "cpu": options.cpu,
         "memory": options.memory,
         "pods": str(options.pods),
         "ephemeral-storage": "100Gi",
     }
+    address = f"198.18.{index // 250}.{1 + index % 250}"
     return {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {
-            "name": name,
-            "labels": {
-                "kubernetes.io/hostname": name,
-                "kubernetes.io/os": "linux",
-                "kubernetes.io/arch": "amd64",
-                "node.kubernetes.io/instance-type": INSTANCE_TYPE,
-                "topology.kubernetes.io/region": REGION,
-                "topology.kubernetes.io/zone": zone,
-                HEARTBEAT_LABEL: "on",
-            },
-        },
-        "spec": {
-            "podCIDR": pod_range(index),
-            "podCIDRs": [pod_range(index)],
-            "providerID": f"k8sha://{zone}/{name}",
-        },
-        "status": {
-            "capacity": capacity,
-            "allocatable": capacity,
-            "addresses": [
-                {"type": "InternalIP", "address": f"198.18.{index // 250}.{1 + index % 250}"},
-                {"type": "Hostname", "address": name},
-            ],
-            "nodeInfo": {
-                "architecture": "amd64",
-                "bootID": f"boot-{name}",
-                "containerRuntimeVersion": "kwok://0",
-                "kernelVersion": "simulated",
-                "kubeProxyVersion": "",
-                "kubeletVersion": f"v{version}",
-                "machineID": f"machine-{name}",
-                "operatingSystem": "linux",
-                "osImage": "simulated by kwok",
-                "systemUUID": f"system-{name}",
-            },
+        "capacity": capacity,
+        "allocatable": capacity,
+        "addresses": [
+            {"type": "InternalIP", "address": address},
+            {"type": "Hostname", "address": name},
+        ],
+        "nodeInfo": {
+            "architecture": "amd64",
+            "bootID": f"boot-{name}",
+            "containerRuntimeVersion": "kwok://0",
+            "kernelVersion": "simulated",
+            "kubeProxyVersion": "",
+            "kubeletVersion": f"v{version}",
+            "machineID": f"machine-{name}",
+            "operatingSystem": "linux",
+            "osImage": "simulated by kwok",
+            "systemUUID": f"system-{name}",
         },
     }
 

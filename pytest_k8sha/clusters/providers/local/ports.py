@@ -26,6 +26,8 @@ BLOCK = 200
 
 @dataclass
 class Hold:
+    """Reserved ports, and the open, locked files that hold them."""
+
     folder: Path
     files: dict[int, int]
     """Port → file descriptor."""

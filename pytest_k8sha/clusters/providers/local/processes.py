@@ -42,6 +42,7 @@ class Child:
         return self.program is not None and self.program.code is None
 
     def start(self) -> None:
+        """Starts the program unless it runs."""
         self.wanted = True
         self.frozen = False
         self.restart = None
@@ -116,17 +117,25 @@ class Child:
             state = "stopped"
         elif self.frozen:
             state = "frozen"
+        elif self.running:
+            state = "running"
         else:
-            state = "running" if self.running else "failed"
+            state = "failed"
 
         program = self.program
+        pid = None
+        created = None
+        if program and self.running:
+            pid = program.pid
+            created = program.id.created
+
         return {
             "name": self.name,
             "component": self.component,
             "member": self.member,
             "state": state,
-            "pid": program.pid if program and self.running else None,
-            "created": program.id.created if program and self.running else None,
+            "pid": pid,
+            "created": created,
             "ends": self.ends,
             "killed": self.killed,
             "own_hostname": program is not None and program.hostname is not None,

@@ -10,7 +10,7 @@ If no Kubernetes version is requested, the newest on this machine is used, else 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -41,6 +41,8 @@ _LONGEST_WAIT = 7200.0
 
 @dataclass(frozen=True)
 class InstalledProgram:
+    """A program, its version, and where it came from."""
+
     name: str
     path: Path
     version: str
@@ -120,9 +122,10 @@ class Finder:
         return self.here(self.family(name).only(name)).get(name)
 
     def family(self, name: str) -> Family:
-        return next(
-            (family for family in (*self.families, CLIENT) if name in family.programs), STORE_TOOLS
-        )
+        for family in (*self.families, CLIENT):
+            if name in family.programs:
+                return family
+        return STORE_TOOLS
 
     def wanted(self, name: str) -> str:
         return self.family(name).version
@@ -135,17 +138,7 @@ class Finder:
         """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of
         their version; else the newest version that is complete."""
         candidates = {name: self._candidates(name, family) for name in family.programs}
-        preferred = [
-            copy.version for copies in candidates.values() for copy in copies if copy.named
-        ]
-        if preferred:
-            version = preferred[0]
-        else:
-            versions = (
-                {p.version for p in copies if family.takes(p.version)}
-                for copies in candidates.values()
-            )
-            version = max(set.intersection(*versions), key=parts, default="")
+        version = _choose_version(family, candidates.values())
 
         programs = {}
         for name, copies in candidates.items():
@@ -153,9 +146,9 @@ class Finder:
                 if copy.named or copy.version == version:
                     programs[name] = replace(copy, notes=tuple(self.notes[name]))
                     break
-                self.notes[name].append(
-                    f"{copy.path} is {copy.version}, not {version or family.version}"
-                )
+
+                note = f"{copy.path} is {copy.version}, not {version or family.version}"
+                self.notes[name].append(note)
         return programs
 
     def _candidates(self, name: str, family: Family) -> list[InstalledProgram]:
@@ -267,3 +260,17 @@ class EtcdTools:
         return Finder(
             self.settings, self.kubernetes, progress=self.progress, store=STORE_TOOLS
         ).get(name)
+
+
+def _choose_version(family: Family, candidates: Collection[list[InstalledProgram]]) -> str:
+    """Returns the version of the first binary in a folder that the user names, else the newest version in which all
+    programs are installed; empty if there is none. ``candidates`` has the installed binaries of each program."""
+    for copies in candidates:
+        for copy in copies:
+            if copy.named:
+                return copy.version
+
+    usable = []
+    for copies in candidates:
+        usable.append({copy.version for copy in copies if family.takes(copy.version)})
+    return max(set.intersection(*usable), key=parts, default="")

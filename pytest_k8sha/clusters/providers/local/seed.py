@@ -79,15 +79,13 @@ class Seed:
         """Saves the objects of a newly started, otherwise empty cluster. A failure only makes later clusters start more
         slowly."""
         with contextlib.suppress(K8shaError, OSError):
-            kinds = [etcd.values(0, f"{_ROOT}{kind}") for kind in _KINDS]
-            content = [
-                {
-                    key: base64.b64encode(value).decode()
-                    for key, value in kind.items()
-                    if key != f"{_ROOT}{_LEFT_OUT}"
-                }
-                for kind in kinds
-            ]
+            content = []
+            for kind in _KINDS:
+                values = etcd.values(0, f"{_ROOT}{kind}")
+                values.pop(f"{_ROOT}{_LEFT_OUT}", None)
+                encoded = {key: base64.b64encode(value).decode() for key, value in values.items()}
+                content.append(encoded)
+
             self._file.parent.mkdir(parents=True, exist_ok=True)
             files.write(self._file, json.dumps(content))
 

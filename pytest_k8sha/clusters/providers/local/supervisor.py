@@ -86,6 +86,7 @@ class Supervisor:
         self._tasks: set[asyncio.Task[Any]] = set()
 
     async def run(self) -> None:
+        """Runs until the cluster is taken down."""
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._down.set)
@@ -392,6 +393,7 @@ class Supervisor:
 
 
 def main(folder: Path) -> None:
+    """Runs the cluster whose plan is in ``folder``."""
     plan = json.loads(layout.plan_file(folder).read_text())
     asyncio.run(Supervisor(folder, plan).run())
 

@@ -102,19 +102,19 @@ class Adaptation:
 
         owners = metadata.get("ownerReferences")
         if owners:
-            metadata["ownerReferences"] = [
-                owner
-                if owner["uid"] in self._uids
-                else {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
-                for owner in owners
-            ]
+            metadata["ownerReferences"] = [self._owner_reference(owner) for owner in owners]
 
-        # No operator would remove the others.
+        # No operator runs in the copy, so keep only the finalizers that Kubernetes itself removes.
         if metadata.get("finalizers") and not is_being_deleted(obj):
             metadata["finalizers"] = [
                 name for name in metadata["finalizers"] if name.startswith(_HANDLED_FINALIZERS)
             ]
         return metadata
+
+    def _owner_reference(self, owner: Object) -> Object:
+        if owner["uid"] in self._uids:
+            return owner
+        return {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
 
     def _pod(self, pod: Object) -> Object:
         node = value_at(pod, "spec.nodeName")

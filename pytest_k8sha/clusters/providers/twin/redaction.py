@@ -126,12 +126,13 @@ class _Redaction:
 
     def _definition(self, spec: Object) -> Object:
         mode = _mode_of_kind(str(spec.get("group")), str(value_at(spec, "names.kind")))
-        return {
-            key: self._schema(value, "", mode)
-            if key == "versions"
-            else self._value(value, key, _Mode.KNOWN)
-            for key, value in spec.items()
-        }
+        result = {}
+        for key, value in spec.items():
+            if key == "versions":
+                result[key] = self._schema(value, "", mode)
+            else:
+                result[key] = self._value(value, key, _Mode.KNOWN)
+        return result
 
     def _schema(self, schema: Any, field: str, mode: _Mode) -> Any:
         """Drops descriptions and examples, which are most of a CustomResourceDefinition, and redacts defaults."""
@@ -190,10 +191,10 @@ class _Redaction:
         result = {key: value for key, value in metadata.items() if key != "managedFields"}
         if "annotations" in metadata:
             result["annotations"] = self._value(metadata["annotations"], "annotations", _Mode.KNOWN)
-        if kind != "Pod" and (managers := metadata.get("managedFields")):
-            result["managedFields"] = [
-                {key: entry[key] for key in _MANAGER if key in entry} for entry in managers
-            ]
+
+        managers = metadata.get("managedFields")
+        if managers and kind != "Pod":
+            result["managedFields"] = [_without_fields(entry) for entry in managers]
         return result
 
     def _value(self, value: Any, key: str, mode: _Mode) -> Any:
@@ -261,13 +262,20 @@ class _Redaction:
     def _template_field(self, value: Any, key: str, mode: _Mode) -> Any:
         """In a custom resource, a template with containers can also have fields that no pod has."""
         if key == "spec" and mode is _Mode.UNKNOWN:
-            return {
-                name: self._value(
-                    item, str(name), _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode
-                )
-                for name, item in value.items()
-            }
-        return self._value(value, key, _Mode.KNOWN if key in {"metadata", "$patch"} else mode)
+            spec = {}
+            for name, item in value.items():
+                field_mode = _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode
+                spec[name] = self._value(item, str(name), field_mode)
+            return spec
+
+        if key in {"metadata", "$patch"}:
+            return self._value(value, key, _Mode.KNOWN)
+        return self._value(value, key, mode)
+
+
+def _without_fields(manager: Object) -> Object:
+    """Returns an entry of ``managedFields`` without the list of the fields that it manages."""
+    return {key: manager[key] for key in _MANAGER if key in manager}
 
 
 def _mode_of_kind(group: str, kind: str) -> _Mode:
