@@ -7,7 +7,7 @@ Capabilities are short strings. A check names those that it needs in ``requires`
 ``any:POINT``            the ``api_group`` of any item of an extension point is served, such as ``any:service_meshes``
 ``nodes:real``           pods really run on at least one node
 ``nodes:simulated``      nodes are simulated (KWOK); pods are Running in the API only
-``nodes:copied``         the cluster is a twin: a copy of another cluster
+``nodes:copied``         the cluster is a copy of another cluster
 ``nodes:N``              at least N schedulable nodes (written ``nodes>=3`` in ``requires``)
 ``zones:N``              at least N zones (``zones>=2``)
 ``members:N``            API servers listed in the Endpoints of default/kubernetes (``members>=3``)

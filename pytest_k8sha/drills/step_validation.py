@@ -342,8 +342,8 @@ class StepValidation:
 
 
 def exactly_one(part: object, *keys: str) -> None:
-    present = [key for key in keys if getattr(part, key)]
-    if len(present) != 1:
+    given = [key for key in keys if getattr(part, key)]
+    if len(given) != 1:
         raise UsageError(
-            f"exactly one of {', '.join(keys)} is expected, not {' and '.join(present) or 'none'}"
+            f"exactly one of {', '.join(keys)} is expected, not {' and '.join(given) or 'none'}"
         )

@@ -47,7 +47,7 @@ COMMAND = re.compile(
 NOT_COMMANDS = {
     (
         "clusters/verbs/command.py",
-        "['kubectl', *line[:1]",
+        "['kubectl', *line]",
     ): "the caller of `cluster.kubectl` writes the arguments",
     ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
     ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",

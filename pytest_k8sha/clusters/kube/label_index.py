@@ -94,7 +94,7 @@ class SelectorIndex(Generic[T]):
         self._items = [(selector, item) for selector, item in items if selector is not None]
         requirements = [list(_requirements(selector)) for selector, _ in self._items]
 
-        uses = Counter[Term]()
+        uses: Counter[Term] = Counter()
         for terms in chain.from_iterable(requirements):
             uses.update(terms)
 

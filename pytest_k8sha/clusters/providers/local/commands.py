@@ -157,7 +157,6 @@ class _Writer:
     def apiserver(self, member: Member) -> Command:
         options = self._options
         pki = self._pki
-        etcd_port = member.store_proxy or member.etcd_client
         flags: dict[str, object] = {
             "advertise-address": member.advertised,
             "bind-address": "127.0.0.1",
@@ -166,14 +165,8 @@ class _Writer:
             "authorization-mode": _list_flag(options.authorization),
             "anonymous-auth": None if options.anonymous_auth else False,
             "client-ca-file": pki / "ca.crt",
-            "default-not-ready-toleration-seconds": options.toleration,
-            "default-unreachable-toleration-seconds": options.toleration,
-            "enable-admission-plugins": _list_flag(self._admission_plugins()),
-            "disable-admission-plugins": _list_flag(options.admission_off),
-            "etcd-servers": f"https://127.0.0.1:{etcd_port}",
-            "etcd-cafile": pki / "etcd-ca.crt",
-            "etcd-certfile": pki / "etcd-client.crt",
-            "etcd-keyfile": pki / "etcd-client.key",
+            **self._admission_flags(),
+            **self._etcd_client_flags(member),
             "endpoint-reconciler-type": "lease",
             # The last value wins.
             "feature-gates": _list_flag([*self._gates, *options.feature_gates]),
@@ -196,10 +189,26 @@ class _Writer:
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
         return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))
 
-    def _admission_plugins(self) -> list[str]:
-        """Returns the plugins to enable besides the API server's defaults."""
-        names = dict.fromkeys(["NodeRestriction", *self._options.admission_on])
-        return [name for name in names if name not in self._options.admission_off]
+    def _admission_flags(self) -> dict[str, object]:
+        options = self._options
+        requested = dict.fromkeys(["NodeRestriction", *options.admission_on])
+        enabled = [name for name in requested if name not in options.admission_off]
+        return {
+            "default-not-ready-toleration-seconds": options.toleration,
+            "default-unreachable-toleration-seconds": options.toleration,
+            "enable-admission-plugins": _list_flag(enabled),
+            "disable-admission-plugins": _list_flag(options.admission_off),
+        }
+
+    def _etcd_client_flags(self, member: Member) -> dict[str, object]:
+        """Returns the flags with which an API server reaches its own member of etcd, through its proxy if it has one."""
+        port = member.store_proxy or member.etcd_client
+        return {
+            "etcd-servers": f"https://127.0.0.1:{port}",
+            "etcd-cafile": self._pki / "etcd-ca.crt",
+            "etcd-certfile": self._pki / "etcd-client.crt",
+            "etcd-keyfile": self._pki / "etcd-client.key",
+        }
 
     def _aggregation_flags(self) -> dict[str, object]:
         """Returns the flags with which the API server passes a user's identity to an aggregated API."""

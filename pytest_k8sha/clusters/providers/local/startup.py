@@ -128,10 +128,8 @@ class Startup:
     def _supervisor_plan(self, plan: Layout, hold: ports.Hold) -> dict[str, Any]:
         """Returns all that the supervisor needs to know, as JSON."""
         options = self.options
-        paths = {name: program.path for name, program in self.programs.items()}
-        gates = server_gates(self._version, self.programs[commands.ETCD].version)
-        to_run = commands.all_of(plan, options, paths, _STAGES, gates)
-
+        api_ports = [member.api for member in plan.members]
+        controller_ports = [member.controller_manager for member in plan.members]
         links = []
         if options.links:
             links = [_link_ports(member) for member in plan.members]
@@ -140,9 +138,9 @@ class Startup:
             "name": self.request.name,
             "owner": _process_as_json(self.request.owner),
             "maker": _process_as_json(processes.ProcessId.own()),
-            "commands": [command.as_dict() for command in to_run],
-            "members": [member.api for member in plan.members],
-            "controllers": [member.controller_manager for member in plan.members],
+            "commands": self._commands(plan),
+            "members": api_ports,
+            "controllers": controller_ports,
             "stable": plan.stable,
             "served": options.served or options.members,
             "links": links,
@@ -151,6 +149,13 @@ class Startup:
             "start_timeout": options.start_timeout,
             "etcd_only": self.etcd_only,
         }
+
+    def _commands(self, plan: Layout) -> list[dict[str, Any]]:
+        """Writes the configuration files of the programs, and returns their commands as JSON."""
+        paths = {name: program.path for name, program in self.programs.items()}
+        gates = server_gates(self._version, self.programs[commands.ETCD].version)
+        to_run = commands.all_of(plan, self.options, paths, _STAGES, gates)
+        return [command.as_dict() for command in to_run]
 
     def _launch_supervisor(self, hold: ports.Hold) -> processes.ProcessId:
         request = self.request

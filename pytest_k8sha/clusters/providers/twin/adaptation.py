@@ -1,4 +1,4 @@
-"""Adapts the objects of a snapshot, so that the controllers of a twin and KWOK leave them as they are."""
+"""Adapts the objects of a snapshot, so that the controllers of a copy and KWOK leave them as they are."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _CONTROL_PLANE_OBJECTS = {
 
 
 def belongs_to_control_plane(obj: Object) -> bool:
-    """Whether a twin keeps its own object of this name."""
+    """Whether a copy keeps its own object of this name."""
     return (obj["kind"], obj["metadata"].get("namespace"), name_of(obj)) in _CONTROL_PLANE_OBJECTS
 
 
@@ -137,7 +137,7 @@ class Adaptation:
 
 
 def unmarked(obj: Object) -> Object:
-    """Returns an object of a twin with its original owner references, and without the record of its origin."""
+    """Returns an object of a copy with its original owner references, and without the record of its origin."""
     metadata = dict(obj["metadata"])
     owners = metadata.get("ownerReferences") or ()
     if any(owner["apiVersion"].endswith(_ABSENT_OWNER) for owner in owners):
@@ -155,7 +155,7 @@ def unmarked(obj: Object) -> Object:
 
 
 def _identifies_cluster(obj: Object) -> bool:
-    """The uid of kube-system identifies a cluster, and a twin must not be mistaken for its source."""
+    """The uid of kube-system identifies a cluster, and a copy must not be mistaken for its source."""
     return (obj["kind"], name_of(obj)) == ("Namespace", origin.NAMESPACE)
 
 

@@ -1,4 +1,4 @@
-"""Which controllers run in a twin, and how to tell that they have seen the copied objects."""
+"""Which controllers run in a copy, and how to tell that they have seen the copied objects."""
 
 from __future__ import annotations
 

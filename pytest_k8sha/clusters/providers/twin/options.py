@@ -1,4 +1,4 @@
-"""The options of a twin, and those of the local cluster that holds it."""
+"""The options of the provider `twin`, and those of the local cluster that holds the copy."""
 
 from __future__ import annotations
 

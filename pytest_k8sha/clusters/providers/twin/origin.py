@@ -1,4 +1,4 @@
-"""Records in a twin what it is a copy of, so that a snapshot of the twin describes the source."""
+"""Records in a copy what its source is, so that a snapshot of the copy describes the source."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
 
 
 def annotation(namespaces: Iterable[Object]) -> str | None:
-    """Returns None unless these are the namespaces of a twin."""
+    """Returns None unless these are the namespaces of a copy."""
     return next(
         (annotations_of(ns).get(ANNOTATION) for ns in namespaces if name_of(ns) == NAMESPACE), None
     )
 
 
 def restore(snapshot: ClusterSnapshot) -> bool:
-    """If the snapshot was read from a twin, gives it the facts of the twin's source and returns True."""
+    """If the snapshot was read from a copy, gives it the facts of the copy's source and returns True."""
     text = annotation(snapshot["namespaces"])
     if not text:
         return False

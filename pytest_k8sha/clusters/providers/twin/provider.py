@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class About:
-    """What a twin is a copy of. The first four fields are those of its `ClusterSnapshot`."""
+    """The source of a copy. The first four fields are those of its `ClusterSnapshot`."""
 
     source: str
     version: str
@@ -36,7 +36,7 @@ class About:
     unread: dict[str, str]
     gaps: list[str]
     differences: list[str]
-    """How the twin differed from the snapshot after its controllers had run. They are among the ``gaps`` too."""
+    """How the copy differed from the snapshot after its controllers had run. They are among the ``gaps`` too."""
     unenforced_policies: dict[str, str]
 
 
@@ -47,7 +47,7 @@ def about(state: ClusterState) -> About:
 def temporary_twin(
     snapshot: ClusterSnapshot, journal: Journal
 ) -> AbstractContextManager[ClusterState]:
-    """A twin that ends with the block, or with this process."""
+    """A copy that ends with the block, or with this process."""
     return control_plane.temporary(
         journal, lambda request: _create(request, snapshot, TwinOptions(), "")
     )
@@ -135,7 +135,7 @@ def _source_id(argument: str | None, options: TwinOptions) -> str:
 def _source_facts(
     snapshot: ClusterSnapshot, argument: str | None, options: TwinOptions
 ) -> dict[str, str]:
-    """Exceptions, baselines and fix scripts refer to the source, not to the twin."""
+    """Exceptions, baselines and fix scripts refer to the source, not to the copy."""
     uids = {
         namespace["metadata"]["name"]: namespace["metadata"].get("uid")
         for namespace in snapshot["namespaces"]

@@ -1,4 +1,4 @@
-"""Rewrites the newest ControllerRevisions of a twin, so that copying starts no rollout.
+"""Rewrites the newest ControllerRevisions of a copy, so that copying starts no rollout.
 
 A controller compares a revision byte by byte with its own encoding of the pod template, which depends on its version.
 """
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:
-    """Yields the newest revision of each workload, with the template as the twin's API server encodes it."""
+    """Yields the newest revision of each workload, with the template as the copy's API server encodes it."""
     newest = {
         owner_of(r).get("uid"): r
         for r in sorted(snapshot[REVISIONS], key=lambda r: r.get("revision", 0))

@@ -28,7 +28,7 @@ class ClusterSnapshot:
     unread: dict[str, str] = field(default_factory=dict)
     """The resources that could not be listed, each with the reason."""
     notes: list[str] = field(default_factory=list)
-    """Gaps that the objects do not show, such as the differences between a twin and its source."""
+    """Gaps that the objects do not show, such as the differences between a copy and its source."""
     dependencies: DependencyMap | None = None
     """The map that was computed before the redaction. None in the snapshots of earlier releases, and of rehearsals."""
 

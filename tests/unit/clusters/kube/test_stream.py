@@ -50,8 +50,10 @@ class ExecServer:
             "server": f"https://127.0.0.1:{listener.getsockname()[1]}",
             "certificate-authority": str(folder / "ca.crt"),
         }
-        (folder / "kubeconfig").write_text(json.dumps(single_context("test", cluster, {})))
+        kubeconfig = single_context("test", cluster, {"token": "any"})
+        (folder / "kubeconfig").write_text(json.dumps(kubeconfig))
         self.client = connect(folder / "kubeconfig", folder)
+        self.client.guard.claim("shop")  # or the guard would first ask the server who owns it
 
     def _accept(self, listener):
         plain, _ = listener.accept()
