@@ -151,6 +151,7 @@ NAMES = {
     },
     "disaster_recovery.databases.operators": {"plugs": "registered"},
     "drills.workload_causes": {"NAMES": "core.text:LISTED"},
+    "drills.context": {"Outcome": "StepOutcome"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
     "disaster_recovery.failover.mechanisms.factory": {
         "credentials": "systems.haproxy.failover_mechanisms:credentials"

@@ -176,9 +176,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        from kubernetes.client import CoreV1Api
-
-        nodes = CoreV1Api(cluster.api_client).list_node().items
+            core_api = kubernetes.client.CoreV1Api(cluster.api_client)
+            nodes = core_api.list_node().items
         """
         # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
         connect = kubeconfig.load(self.kubeconfig).connector(self._private)
@@ -190,8 +189,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        if cluster.capabilities.missing(["zones>=2"]):
-            pytest.skip("needs two zones")
+            if cluster.capabilities.missing(["zones>=2"]):
+                pytest.skip("needs two zones")
         """
         capabilities = probe(self.client, self.provider.capabilities(self.state))
         self.guard.uid = capabilities.uid
@@ -203,7 +202,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        deployments = cluster.snapshot.list("apps/v1", "Deployment")
+            deployments = cluster.snapshot.list("apps/v1", "Deployment")
         """
         return Snapshot(self.client)
 
@@ -213,7 +212,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        cluster_scoped = [kind.plural for kind in cluster.kinds if not kind.namespaced]
+            cluster_scoped = [kind.plural for kind in cluster.kinds if not kind.namespaced]
         """
         return self.client.discovery.preferred
 
@@ -222,9 +221,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        config_maps = cluster.resource("v1", "ConfigMap")
-        config_maps.create({"metadata": {"name": "flags"}}, cluster.namespace)
-        config_maps.patch("flags", {"data": {"sale": "on"}}, cluster.namespace)
+            config_maps = cluster.resource("v1", "ConfigMap")
+            config_maps.create({"metadata": {"name": "flags"}}, cluster.namespace)
+            config_maps.patch("flags", {"data": {"sale": "on"}}, cluster.namespace)
         """
         return self.client.resource(api_version, kind)
 
@@ -495,10 +494,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        name = nonce("team")
-        cluster.announce_namespaces([name])
-        cluster.kubectl("create", "namespace", name)  # or a controller creates it
-        cluster.claim_namespace(name)
+            name = nonce("team")
+            cluster.announce_namespaces([name])
+            cluster.kubectl("create", "namespace", name)  # or a controller creates it
+            cluster.claim_namespace(name)
         """
         self.guard.claim(name)
         self.resource("v1", "Namespace").patch(name, {"metadata": {"labels": self.run.labels}})
@@ -555,9 +554,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         For example::
 
-        name = cluster.create_namespace()
-        cluster.delete_namespace(name, wait=False)
-        print(cluster.remains(name))
+            name = cluster.create_namespace()
+            cluster.delete_namespace(name, wait=False)
+            print(cluster.remains(name))
         """
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
         conditions = namespace_object.get("status", {}).get("conditions") or []

@@ -181,7 +181,7 @@ class ResilienceVerbs(Verbs):
 
         For example::
 
-        node = cluster.drain("deployment/shop")
+            node = cluster.drain("deployment/shop")
         """
         with self._test().faults("drain") as faults:
             return faults.drain(self._ready_workload(reference, namespace), timeout)
@@ -201,7 +201,7 @@ class ResilienceVerbs(Verbs):
 
         For example::
 
-        cluster.lose_zone("deployment/shop", seconds=5)
+            cluster.lose_zone("deployment/shop", seconds=5)
         """
         with self._test().faults("lose_zone") as faults:
             return faults.lose_nodes(self._ready_workload(reference, namespace), "zone", seconds)
@@ -211,10 +211,10 @@ class ResilienceVerbs(Verbs):
 
         For example::
 
-        cluster = fleet["east"]
-        with cluster.traffic("service/shop", standby=fleet["west"]) as users:
-            cluster.lose_cluster(seconds=5)
-        assert users.answered_by["west"] > 0
+            cluster = fleet["east"]
+            with cluster.traffic("service/shop", standby=fleet["west"]) as users:
+                cluster.lose_cluster(seconds=5)
+            assert users.answered_by["west"] > 0
         """
         with self._test().faults("lose_cluster") as faults:
             self.await_applied()

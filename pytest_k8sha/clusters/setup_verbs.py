@@ -90,8 +90,8 @@ class SetupVerbs(Verbs):
 
         For example::
 
-        ca = cluster.certificate("shop-tls", "shop.test")
-        trusting = ssl.create_default_context(cafile=ca)
+            ca = cluster.certificate("shop-tls", "shop.test")
+            trusting = ssl.create_default_context(cafile=ca)
         """
         from pytest_k8sha.clusters.providers.local import certs
 
@@ -117,8 +117,8 @@ class SetupVerbs(Verbs):
 
         For example::
 
-        cluster = fleet["east"]
-        cluster.connect(fleet["west"])
+            cluster = fleet["east"]
+            cluster.connect(fleet["west"])
         """
         supported = isinstance(self.provider, SupportsConnect)
         for cluster in (self, other):

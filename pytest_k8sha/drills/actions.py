@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
 from pytest_k8sha.drills.checkpoint import Question
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Condition, Location, Manual, Step
 from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.outage import Fault
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 
-def apply(context: Context, step: Step, location: Location) -> Outcome:
+def apply(context: Context, step: Step, location: Location) -> StepOutcome:
     """Applies the step's manifests."""
     cluster = context.environment.cluster(step.cluster)
     namespace = step.namespace or "default"
@@ -40,25 +40,25 @@ def apply(context: Context, step: Step, location: Location) -> Outcome:
 
     objects = cluster.apply(manifests, namespace)
     verdict = Verdict.PASSED if objects else Verdict.INCONCLUSIVE
-    return Outcome(f"{len(objects)} objects applied", verdict)
+    return StepOutcome(f"{len(objects)} objects applied", verdict)
 
 
-def wait(context: Context, step: Step) -> Outcome:
+def wait(context: Context, step: Step) -> StepOutcome:
     """Waits for a time, for a condition of an object, or until the service is up."""
     if isinstance(step.wait, float):
         context.wait(lambda: False, step.wait)
-        return Outcome(f"waited {text_of(step.wait)}")
+        return StepOutcome(f"waited {text_of(step.wait)}")
     if isinstance(step.wait, Condition):
         return _await_object(context, step, step.wait)
     if context.await_recovery(clock.now(), step.timeout, settled=True):
-        return Outcome("the service is up")
+        return StepOutcome("the service is up")
 
     # The missed RTO is the finding.
     verdict = Verdict.NOT_EVALUATED if context.is_overdue() else Verdict.INCONCLUSIVE
-    return Outcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
+    return StepOutcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
 
 
-def _await_object(context: Context, step: Step, condition: Condition) -> Outcome:
+def _await_object(context: Context, step: Step, condition: Condition) -> StepOutcome:
     client = context.environment.cluster(step.cluster).client
     target = ObjectName.parse(client, condition.object, step.namespace or "default")
     goal = conditions.parse(condition.condition)
@@ -70,12 +70,12 @@ def _await_object(context: Context, step: Step, condition: Condition) -> Outcome
         return reached
 
     if context.wait(is_reached, step.timeout, interval=0.2):
-        return Outcome(f"{condition.object}: {state}")
+        return StepOutcome(f"{condition.object}: {state}")
 
-    return Outcome(f"{condition.object} after {text_of(step.timeout)}: {state}", Verdict.FAILED)
+    return StepOutcome(f"{condition.object} after {text_of(step.timeout)}: {state}", Verdict.FAILED)
 
 
-def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
+def await_query(context: Context, step: Step, query: SteadyQuery) -> StepOutcome:
     """Waits until a query of the monitoring holds. The step is inconclusive if the query ends without data."""
     start = clock.now()  # older samples may precede the fault
     has_data = False
@@ -88,13 +88,13 @@ def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
         return bool(holds)
 
     if context.wait(is_met, step.timeout, interval=1.0):
-        return Outcome(state)
+        return StepOutcome(state)
 
     verdict = Verdict.FAILED if has_data else Verdict.INCONCLUSIVE
-    return Outcome(f"after {text_of(step.timeout)}: {state}", verdict)
+    return StepOutcome(f"after {text_of(step.timeout)}: {state}", verdict)
 
 
-def switch(context: Context, step: Step, member: str) -> Outcome:
+def switch(context: Context, step: Step, member: str) -> StepOutcome:
     """Makes ``member`` active through the failover mechanism. ``failback`` stands for the first member."""
     failover = context.environment.failover
     deadline = clock.Deadline(step.timeout)
@@ -119,7 +119,7 @@ def switch(context: Context, step: Step, member: str) -> Outcome:
         return True
 
     if is_active():
-        return Outcome(f"{destination} is already active")
+        return StepOutcome(f"{destination} is already active")
 
     try:
         # A mechanism refuses until the member has caught up.
@@ -128,16 +128,16 @@ def switch(context: Context, step: Step, member: str) -> Outcome:
         if not isinstance(error.__cause__, SwitchRefused):
             raise
         summary = f"the mechanism refused for {text_of(step.timeout)}: {error.last}"
-        return Outcome(summary, Verdict.FAILED)
+        return StepOutcome(summary, Verdict.FAILED)
 
     if context.wait(is_active, deadline.left, interval=0.5):
-        return Outcome(f"{destination} is active")
+        return StepOutcome(f"{destination} is active")
 
     summary = f"the mechanism accepted the command, but {destination} is not active"
-    return Outcome(summary, Verdict.FAILED)
+    return StepOutcome(summary, Verdict.FAILED)
 
 
-def command(context: Context, step: Step, argv: list[str]) -> Outcome:
+def command(context: Context, step: Step, argv: list[str]) -> StepOutcome:
     """Runs a command. Its output may contain secrets, so only the end is recorded, and only on failure."""
     env = dict(os.environ)
     if context.drill.clusters:  # never the operator's current context, which may be any cluster
@@ -158,21 +158,21 @@ def command(context: Context, step: Step, argv: list[str]) -> Outcome:
             watch=lambda _: context.check(),
         )
     except ProgramFailed as error:
-        return Outcome(error.problem, Verdict.INCONCLUSIVE)
+        return StepOutcome(error.problem, Verdict.INCONCLUSIVE)
 
     summary = f"{argv[0]} ended with exit code {completed.code}"
     if not completed.code:
-        return Outcome(summary)
+        return StepOutcome(summary)
 
     output = completed.stderr.strip() or completed.stdout.strip()
     # Redact before truncating: a cut secret would not be recognized.
     tail = context.recorder.redactor.text(output)[-300:]
     if tail:
         summary = f"{summary}: {tail}"
-    return Outcome(summary, Verdict.FAILED)
+    return StepOutcome(summary, Verdict.FAILED)
 
 
-def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcome:
+def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutcome:
     """Asks a person, and waits for `k8sha drill answer`."""
     person = getattr(context.drill.spec.people, prompt.by) if prompt.by else ""
     question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
@@ -186,7 +186,7 @@ def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcom
         context.checkpoint.withdraw(question)
 
     if answer is None:
-        return Outcome(f"no answer within {text_of(step.timeout)}", Verdict.INCONCLUSIVE)
+        return StepOutcome(f"no answer within {text_of(step.timeout)}", Verdict.INCONCLUSIVE)
 
     fields = {
         "answer": answer.text,
@@ -194,12 +194,12 @@ def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcom
         "answered_at": context.recorder.wall(),
     }
     if prompt.expect and answer.text.casefold() != prompt.expect.casefold():
-        return Outcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
+        return StepOutcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
 
-    return Outcome("answered", fields=fields)
+    return StepOutcome("answered", fields=fields)
 
 
-def notify(context: Context, step: Step, text: str, step_id: str) -> Outcome:
+def notify(context: Context, step: Step, text: str, step_id: str) -> StepOutcome:
     """Sends a message to the drill's receivers. A failed delivery is recorded as a deviation."""
     deliveries = context.notify("step", step.name, text)
     failures = [delivery for delivery in deliveries if delivery.error]
@@ -209,4 +209,4 @@ def notify(context: Context, step: Step, text: str, step_id: str) -> Outcome:
     summary = (
         f"{len(deliveries) - len(failures)} of {len(deliveries)} receivers accepted the message"
     )
-    return Outcome(summary, Verdict.NOT_EVALUATED if failures else Verdict.PASSED)
+    return StepOutcome(summary, Verdict.NOT_EVALUATED if failures else Verdict.PASSED)

@@ -17,7 +17,7 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
 from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
@@ -33,13 +33,13 @@ class DatastoreBackup(Protocol):
 
     name: str
 
-    def take(self, cluster: Cluster) -> tuple[Any, Outcome]:
+    def take(self, cluster: Cluster) -> tuple[Any, StepOutcome]:
         """Saves a snapshot in the cluster's private folder. The drill uses it only if the outcome has passed."""
 
     def read(self, cluster: Cluster, path: Path) -> Any:
         """Returns the snapshot in a file. Raises `Inconclusive` if it cannot be restored on this cluster."""
 
-    def restore(self, cluster: Cluster, snapshot: Any) -> Outcome:
+    def restore(self, cluster: Cluster, snapshot: Any) -> StepOutcome:
         """Replaces the data of all members, including those that a fault has stopped."""
 
 
@@ -88,7 +88,7 @@ class Backups:
         self._context = context
         self._snapshots: dict[str, _Backup] = {}
 
-    def snapshot(self, step: Step, snapshot: Snapshot) -> Outcome:
+    def snapshot(self, step: Step, snapshot: Snapshot) -> StepOutcome:
         cluster = self._context.environment.cluster(step.cluster)
         start = self._context.recorder.wall()
         datastore = None if snapshot.of == "manifests" else _datastore(snapshot.of)
@@ -98,14 +98,14 @@ class Backups:
                 return outcome
         else:
             content = manifests.make(cluster, cluster.private / nonce("backup"))
-            outcome = Outcome(f"{len(content.objects)} objects")
+            outcome = StepOutcome(f"{len(content.objects)} objects")
 
         backup = self._snapshots[snapshot.name] = _Backup(
             content, (start, self._context.recorder.wall()), datastore
         )
         return replace(outcome, details=backup.details)
 
-    def restore(self, step: Step, source: Restore) -> Outcome:
+    def restore(self, step: Step, source: Restore) -> StepOutcome:
         context = self._context
         cluster = context.environment.cluster(step.cluster)
         backup = self._read(cluster, source)
@@ -168,7 +168,7 @@ class Backups:
         return age.at_least(0.0), "age of the backup at the fault"
 
 
-def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: str) -> Outcome:
+def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: str) -> StepOutcome:
     """Restores the objects of one namespace, or of all, and compares the cluster with the backup."""
     objects = {}
     for key, obj in backup.objects.items():
@@ -178,7 +178,7 @@ def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: st
 
     if not objects:
         summary = f"the backup holds no object of {namespace or 'any namespace'}"
-        return Outcome(summary, Verdict.FAILED)
+        return StepOutcome(summary, Verdict.FAILED)
 
     # The cluster outlives the drill, which removes the objects that carry its label.
     if cluster.guard.journal:
@@ -201,6 +201,6 @@ def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: st
         for key, reason in comparison.of(name).items():
             verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
             cause = restored.refused.get(key, reason)
-            return Outcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
+            return StepOutcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
 
-    return Outcome(summary, details=details)
+    return StepOutcome(summary, details=details)

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class Outcome:
+class StepOutcome:
     """The result of a step. ``fields`` are extra fields for its line in the record."""
 
     summary: str

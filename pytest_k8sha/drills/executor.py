@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import actions, faults, standby, workflows
 from pytest_k8sha.drills.backups import Backups
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Location, Step, step_id, walk
 from pytest_k8sha.drills.verify import verify
 from pytest_k8sha.faults.chaos.experiment import Aborted
@@ -60,7 +60,9 @@ class Executor:
         if entry:
             self._record(entry, partial(standby.observe, self._context))
 
-    def _record(self, entry: RecordedStep, action: Callable[[], Outcome]) -> tuple[Outcome, float]:
+    def _record(
+        self, entry: RecordedStep, action: Callable[[], StepOutcome]
+    ) -> tuple[StepOutcome, float]:
         """Returns the outcome of the action, and its duration."""
         recorder = self._context.recorder
         timer = clock.Deadline(0)
@@ -70,10 +72,12 @@ class Executor:
         try:
             outcome = action()
         except Aborted as error:
-            outcome = Outcome(f"stopped: {error}", Verdict.NOT_EVALUATED)
+            outcome = StepOutcome(f"stopped: {error}", Verdict.NOT_EVALUATED)
         except Exception as error:  # noqa: BLE001 - whatever it is, the drill is rolled back and the record says why
             notes = getattr(error, "__notes__", [])
-            outcome = Outcome("; ".join([Judge().conclude(error)[1], *notes]), Verdict.INCONCLUSIVE)
+            outcome = StepOutcome(
+                "; ".join([Judge().conclude(error)[1], *notes]), Verdict.INCONCLUSIVE
+            )
 
         duration = round(timer.spent, 3)
         fields = {
@@ -111,7 +115,7 @@ class Executor:
         context.stop_reason = context.stop_reason or f"step {entry.id} did not pass"
         return False
 
-    def _perform(self, location: Location, step: Step) -> Outcome:
+    def _perform(self, location: Location, step: Step) -> StepOutcome:
         context = self._context
         context.check()
         if step.rollback:
@@ -129,7 +133,7 @@ class Executor:
             )
         return self._action(location, step)
 
-    def _action(self, location: Location, step: Step) -> Outcome:
+    def _action(self, location: Location, step: Step) -> StepOutcome:
         context = self._context
         if step.parallel:
             return self._parallel(location, step.parallel)
@@ -155,7 +159,7 @@ class Executor:
             return actions.notify(context, step, step.notify, step_id(location))
         return actions.wait(context, step)
 
-    def _parallel(self, location: Location, steps: list[Step]) -> Outcome:
+    def _parallel(self, location: Location, steps: list[Step]) -> StepOutcome:
         with ThreadPoolExecutor(len(steps)) as pool:
             try:
                 passed = sum(
@@ -168,4 +172,4 @@ class Executor:
                 raise
 
         verdict = Verdict.PASSED if passed == len(steps) else Verdict.NOT_EVALUATED
-        return Outcome(f"{passed} of {len(steps)} steps passed", verdict)
+        return StepOutcome(f"{passed} of {len(steps)} steps passed", verdict)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Location, SiteLoss, Step, step_id
 from pytest_k8sha.faults.chaos.engine import Observation, Plan
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
@@ -36,15 +36,15 @@ class ExperimentStep:
         self._removal = Fault(f"the end of '{step.name}'", 0.0)
         self._recovered = False
 
-    def run(self, during: Callable[[], bool]) -> Outcome:
+    def run(self, during: Callable[[], bool]) -> StepOutcome:
         """``during`` runs the nested steps, and returns whether they passed."""
         try:
             return self._run(during)
         except Blocked as error:
             summary = "; ".join([str(error), *getattr(error, "__notes__", [])])
-            return Outcome(summary, Verdict.FAILED, details=self._experiment.report.as_dict())
+            return StepOutcome(summary, Verdict.FAILED, details=self._experiment.report.as_dict())
 
-    def _run(self, during: Callable[[], bool]) -> Outcome:
+    def _run(self, during: Callable[[], bool]) -> StepOutcome:
         context = self._context
         with ExitStack() as stack:
             self._experiment = self._build(
@@ -64,7 +64,7 @@ class ExperimentStep:
                 self._experiment.over()
 
         report = self._experiment.report
-        return Outcome(report.effect, details=report.as_dict())
+        return StepOutcome(report.effect, details=report.as_dict())
 
     def _build(self, lock: ClusterLock) -> Experiment:
         if isinstance(self._step.experiment, SiteLoss):
@@ -148,8 +148,8 @@ class ExperimentStep:
 
 
 def external_fault(
-    context: Context, step: Step, location: Location, action: Callable[[], Outcome]
-) -> Outcome:
+    context: Context, step: Step, location: Location, action: Callable[[], StepOutcome]
+) -> StepOutcome:
     """A step with ``event: fault``. Only a failed request proves that it had an effect."""
     fault = context.fault = Fault(step.name, clock.now())
     context.monitor.faults.append(fault)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import http_request
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Standby
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ class Observation:
     evidence: str
 
 
-def observe(context: Context) -> Outcome:
+def observe(context: Context) -> StepOutcome:
     """Reads the standby before any fault."""
     drill = context.drill
     environment = context.environment
@@ -117,13 +117,13 @@ def _by_request(member: Member) -> Observation:
     )
 
 
-def judge(name: str, observation: Observation, declared: str) -> Outcome:
+def judge(name: str, observation: Observation, declared: str) -> StepOutcome:
     """``declared`` is the class in the BIA, or empty."""
     observed = "unknown" if observation.classes == CLASSES else " or ".join(observation.classes)
     summary = f"the standby class of {name} is {observed} ({observation.evidence})"
     details = {"standby": name, "observed": observed, "declared": declared}
     if not declared:
-        return Outcome(
+        return StepOutcome(
             summary, Verdict.NOT_EVALUATED if observed == "unknown" else Verdict.PASSED, details
         )
 
@@ -132,10 +132,10 @@ def judge(name: str, observation: Observation, declared: str) -> Outcome:
         CLASSES.index(candidate) >= CLASSES.index(declared) for candidate in observation.classes
     ]
     if all(meets):
-        return Outcome(summary, details=details)
+        return StepOutcome(summary, details=details)
     if any(meets):
         remedy = "list the Services that users depend on in `standby.services`, or set `standby: excluded`"
-        return Outcome(f"{summary}; {remedy}", Verdict.INCONCLUSIVE, details)
+        return StepOutcome(f"{summary}; {remedy}", Verdict.INCONCLUSIVE, details)
 
     remedy = f"scale up the service on {name}, or declare {observed}-standby in the BIA"
-    return Outcome(f"{summary}; {remedy}", Verdict.FAILED, details)
+    return StepOutcome(f"{summary}; {remedy}", Verdict.FAILED, details)

@@ -18,7 +18,7 @@ from pytest_k8sha.core.pytest_command import (
 )
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.rules.judge import Judge
 
@@ -32,7 +32,7 @@ _RECORD = "record.jsonl"
 _OUTCOMES = "outcomes.jsonl"
 
 
-def verify(context: Context, step: Step, references: list[str]) -> Outcome:
+def verify(context: Context, step: Step, references: list[str]) -> StepOutcome:
     """Runs the tests. The step passes only if all of them ran and passed, since a skipped test verifies nothing."""
     folder = context.environment.folder.private / nonce("verify")
     folder.mkdir(mode=0o700)
@@ -62,7 +62,7 @@ def verify(context: Context, step: Step, references: list[str]) -> Outcome:
     verdict, reason = judge.conclude()
     count = len(judge.findings)
     summary = f"{count} of {count} tests passed" if verdict is Verdict.PASSED else reason
-    return Outcome(summary, verdict, {"tests": references})
+    return StepOutcome(summary, verdict, {"tests": references})
 
 
 def _copy_results(record: Path, context: Context) -> None:

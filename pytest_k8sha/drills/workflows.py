@@ -12,7 +12,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict, nonce
-from pytest_k8sha.drills.context import Context, Outcome
+from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.workflow_engines import WorkflowStatus, select
 from pytest_k8sha.faults.chaos.spec import text_of
 
@@ -24,7 +24,7 @@ OBSERVATION = 10.0
 """Seconds that the step watches the service before and after the workflow, in addition to the request timeout."""
 
 
-def run(context: Context, step: Step, workflow: Workflow, location: Location) -> Outcome:
+def run(context: Context, step: Step, workflow: Workflow, location: Location) -> StepOutcome:
     cluster = context.environment.cluster(step.cluster)
     monitor = context.monitor
     objects = context.drill.manifests.get(location) or [
@@ -41,7 +41,7 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
 
         since = clock.now()
         if not context.wait(lambda: monitor.first_failure(since), window):
-            return Outcome(
+            return StepOutcome(
                 "the workflow was not started, because the service is not down",
                 Verdict.INCONCLUSIVE,
             )
@@ -71,14 +71,14 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
 
         if status.succeeded is None:
             summary = f"the workflow did not end within {text_of(step.timeout)}, and was deleted: {status.message}"
-            return Outcome(summary, Verdict.FAILED)
+            return StepOutcome(summary, Verdict.FAILED)
 
         ended = clock.now()
         seconds = deadline.spent
         timeout = max(window + monitor.stable, deadline.left if status.succeeded else 0.0)
         recovered = context.await_recovery(ended, timeout, settled=True)
         if not recovered and monitor.first_failure(clock.now() - window) is None:
-            return Outcome(
+            return StepOutcome(
                 f"the state of the service is unknown; {monitor.state()}", Verdict.INCONCLUSIVE
             )
         notified = was_notified() if was_notified else None
@@ -91,7 +91,7 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
         "seconds": round(seconds, 1),
         "notified": notified,
     }
-    return Outcome(summary, verdict, details)
+    return StepOutcome(summary, verdict, details)
 
 
 def judge(

@@ -108,7 +108,7 @@ class Verbs:
 
         For example::
 
-        cluster.require_real_pods("load_test")
+            cluster.require_real_pods("load_test")
         """
         if self.capabilities.missing(["nodes:real"]):
             problem = (
@@ -156,7 +156,7 @@ class Verbs:
 
         For example::
 
-        replicas = cluster.get("deployment/shop")["spec"]["replicas"]
+            replicas = cluster.get("deployment/shop")["spec"]["replicas"]
         """
         return self._target(reference, namespace).get()
 
@@ -263,7 +263,7 @@ class Verbs:
 
         For example::
 
-        reasons = [event["reason"] for event in cluster.events("deployment/shop")]
+            reasons = [event["reason"] for event in cluster.events("deployment/shop")]
         """
         if reference is None:
             where = namespace or self.namespace

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
-from pytest_k8sha.drills.context import Outcome
+from pytest_k8sha.drills.context import StepOutcome
 from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 
@@ -22,23 +22,23 @@ class EtcdBackup:
 
     name = "etcd"
 
-    def take(self, cluster: Cluster) -> tuple[ExaminedSnapshot, Outcome]:
+    def take(self, cluster: Cluster) -> tuple[ExaminedSnapshot, StepOutcome]:
         gateways = Gateway.all_of(cluster.storage.access)
         snapshot, difference = new_snapshot(
             cluster, EtcdPlan(), cluster.storage, gateways, cluster.private
         )
         if difference:
-            return snapshot, Outcome(
+            return snapshot, StepOutcome(
                 f"a trial restore of the snapshot differs from etcd: {difference}", Verdict.FAILED
             )
 
         summary = f"{len(snapshot.content)} keys at revision {snapshot.revision}; a trial restore has them all"
-        return snapshot, Outcome(summary)
+        return snapshot, StepOutcome(summary)
 
     def read(self, cluster: Cluster, path: Path) -> ExaminedSnapshot:
         return restorable(cluster, EtcdPlan(snapshot=path), cluster.storage, path)
 
-    def restore(self, cluster: Cluster, snapshot: ExaminedSnapshot) -> Outcome:
+    def restore(self, cluster: Cluster, snapshot: ExaminedSnapshot) -> StepOutcome:
         gateways = Gateway.all_of(cluster.storage.access)
         members = restore_members(
             cluster, EtcdPlan(), cluster.storage, gateways, snapshot, snapshot.revision
@@ -47,11 +47,11 @@ class EtcdBackup:
             f"{member.name}: {member.difference}" for member in members if member.difference
         ]
         if differences:
-            return Outcome(
+            return StepOutcome(
                 f"etcd differs from the snapshot: {'; '.join(differences)}", Verdict.FAILED
             )
 
-        return Outcome(
+        return StepOutcome(
             f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot"
         )
 

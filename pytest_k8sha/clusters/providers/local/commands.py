@@ -201,7 +201,7 @@ class _Writer:
         }
 
     def _etcd_client_flags(self, member: Member) -> dict[str, object]:
-        """Returns the flags with which an API server reaches its own member of etcd, through its proxy if it has one."""
+        """Returns the flags with which an API server reaches its member of etcd, through its proxy if any."""
         port = member.store_proxy or member.etcd_client
         return {
             "etcd-servers": f"https://127.0.0.1:{port}",
