@@ -62,24 +62,25 @@ class Effect(Finding, metaclass=_AnyFinding):
     def __init__(
         self,
         subject: str,
-        text: str,
+        text: str = "",
         verdict: Verdict = Verdict.PASSED,
         code: str = "",
         namespace: str = "",
         remedy: str = "",
         related: tuple[ObjectRef, ...] = (),
         field: str = "",
+        **details: Any,
     ) -> None:
+        # `dataclasses.replace`, which a judge calls, passes the fields of `Finding`.
+        details = {"seen": text, "object": ref_of(subject), "location": Location(field)} | details
         super().__init__(
             str(subject),
             verdict,
-            text,
             remedy=remedy,
             code=code,
             namespace=namespace,
-            object=ref_of(subject),
             related=related,
-            location=Location(field),
+            **details,
         )
 
     def __eq__(self, other: object) -> bool:

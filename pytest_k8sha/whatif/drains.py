@@ -202,14 +202,18 @@ class Drain:
         )
 
     def _blocker(self, replica: Replica, node: str, current: Object) -> Blocker:
+        """Returns why the budget of a replica refuses its eviction. ``current`` is that budget on the copy."""
         budget, *overlapping = self._budgets[replica]
-        name = Subject(budget)
-        status = current["status"]
         state = self._state
-        related = tuple(workload.ref for workload in state.source.inventory.selected_by(budget))
-        refused = replica.workload, state.source.ready[replica.workload]
+        inventory = state.source.inventory
+        ready = state.source.ready[replica.workload]
         blocker = partial(
-            Blocker, name, node, related=related, field=bound_field(budget), refused=refused
+            Blocker,
+            Subject(budget),
+            node,
+            related=tuple(workload.ref for workload in inventory.selected_by(budget)),
+            field=bound_field(budget),
+            refused=(replica.workload, ready),
         )
         if overlapping:
             text = f"{name_of(overlapping[0])} selects the same pods, and a pod with two budgets cannot be evicted"
@@ -217,34 +221,37 @@ class Drain:
 
         error = _sync_error(current)
         if error:
+            cause = Cause("budget-not-counted", f"its pods cannot be counted ({error})")
             unless = "" if _sync_error(budget) else "only the copy lacks the owner of the pods"
-            return blocker(
-                Cause("budget-not-counted", f"its pods cannot be counted ({error})"), unless
-            )
+            return blocker(cause, unless)
 
-        for other in self._selected[name]:
-            if other.ready and (cause := state.missing.get(other)):
-                surge = (
-                    "a node is added first"
-                    if other in state.pending and self._scenario.action == "upgrade"
-                    else ""
-                )
-                text = f"an evicted pod is not replaced, because {cause.text}"
-                return blocker(Cause("replacement-not-ready", text), surge, workload=other.workload)
+        for other in self._selected[Subject(budget)]:
+            missing = state.missing.get(other)
+            if not (other.ready and missing):
+                continue
 
+            text = f"an evicted pod is not replaced, because {missing.text}"
+            may_surge = other in state.pending and self._scenario.action == "upgrade"
+            unless = "a node is added first" if may_surge else ""
+            return blocker(Cause("replacement-not-ready", text), unless, workload=other.workload)
+
+        status = current["status"]
         counts = f"it requires {status['desiredHealthy']} healthy pods and has {status['currentHealthy']}"
-        is_healthy = status["desiredHealthy"] >= status["expectedPods"]
-        cause = Cause("eviction-blocked" if is_healthy else "unhealthy-pods", counts)
-        if is_healthy and (handling := budgets.drain_handling(state.source.inventory, budget)):
-            return blocker(
-                cause, f"it refuses an eviction on the copy, but {handling}", handled=True
-            )
+        if status["desiredHealthy"] < status["expectedPods"]:
+            cause = Cause("unhealthy-pods", counts)
+        else:  # it would refuse even if all pods were ready
+            cause = Cause("eviction-blocked", counts)
+            handling = budgets.drain_handling(inventory, budget)
+            if handling:
+                text = f"it refuses an eviction on the copy, but {handling}"
+                return blocker(cause, text, handled=True)
 
-        owner = owner_of(budget) if state.source.ready[replica.workload] > 1 else {}
-        unless = (
-            f"the operator of {owner['kind']} {owner['name']} moves the pod first" if owner else ""
-        )
-        return blocker(cause, unless)
+        # An operator can only move a role to another pod.
+        owner = owner_of(budget)
+        if owner and ready > 1:
+            unless = f"the operator of {owner['kind']} {owner['name']} moves the pod first"
+            return blocker(cause, unless)
+        return blocker(cause)
 
 
 def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:

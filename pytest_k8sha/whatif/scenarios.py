@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
@@ -47,24 +48,32 @@ def parse(selector: str) -> dict[str, list[str]]:
 def selected(
     snapshot: ClusterSnapshot, action: Literal["lose", "drain"], selector: str
 ) -> Scenario:
-    """Raises `UsageError` for a value that no node has, since a typo would otherwise pass."""
+    """Returns the scenario for the nodes that match all terms of a selector."""
     candidates = _sorted_nodes(snapshot)
-    terms = parse(selector)
-    for key, values in terms.items():
-        existing = {value for node in candidates for value in _values(node, key)}
-        if not existing:
-            keys = {label for node in candidates for label in labels_of(node)}
-            raise UsageError("no node has this label", value=key, allowed=sorted({"node", *keys}))
+    names = []
+    for key, values in parse(selector).items():
+        _require_values(candidates, key, values, selector)
+        candidates = [node for node in candidates if set(values).intersection(_values(node, key))]
+        names.append(f"{key} {' and '.join(values)}")
 
-        unknown = sorted({*values} - existing)
-        if unknown:
-            raise UsageError(
-                f"no node matches {selector}", value=unknown[0], allowed=sorted(existing)
-            )
-        candidates = [node for node in candidates if {*values} & {*_values(node, key)}]
+    return Scenario(action, ", ".join(names), tuple(map(name_of, candidates)))
 
-    name = ", ".join(f"{key} {' and '.join(values)}" for key, values in terms.items())
-    return Scenario(action, name, tuple(map(name_of, candidates)))
+
+def _require_values(nodes: list[Object], key: str, values: Iterable[str], selector: str) -> None:
+    """Raises `UsageError` for a key or value that none of the nodes has, since a typo would otherwise pass."""
+    existing: set[str] = set()
+    for node in nodes:
+        existing.update(_values(node, key))
+
+    if not existing:
+        keys = {"node"}.union(*map(labels_of, nodes))
+        raise UsageError("no node has this label", value=key, allowed=sorted(keys))
+
+    unknown = set(values) - existing
+    if unknown:
+        raise UsageError(
+            f"no node matches {selector}", value=min(unknown), allowed=sorted(existing)
+        )
 
 
 def zones(snapshot: ClusterSnapshot) -> list[Scenario]:

@@ -25,11 +25,13 @@ class WhatIf:
     @property
     def checks(self) -> list[str]:
         """The ids and groups of the checks that answer the question."""
-        selected = [
-            *(["AVL-WIF-004"] if self.lose or self.drain else []),
-            *(["AVL-WIF-003", "AVL-UPG"] if self.upgrade else []),
-            *(["AVL-CHG"] if self.change else []),
-        ]
+        selected = []
+        if self.lose or self.drain:
+            selected.append("AVL-WIF-004")
+        if self.upgrade:
+            selected += ["AVL-WIF-003", "AVL-UPG"]
+        if self.change:
+            selected.append("AVL-CHG")
         return selected or ["AVL-STA", "AVL-WIF-001", "AVL-WIF-002", "AVL-WIF-003"]
 
     @property

@@ -41,6 +41,7 @@ class Sweep:
         self._journal = journal
         self._used = used
         self.trials = 0
+        """The number of scenarios that ran on the copy. One that is equivalent to an earlier one does not run."""
         self._outcomes: dict[Hashable, ScenarioOutcome] = {}
         self._stack = ExitStack()
         self._started = False
@@ -53,7 +54,7 @@ class Sweep:
         key = self._equivalence(scenario)
         if key not in self._outcomes:
             try:
-                self._outcomes[key] = self._trial(scenario)
+                self._outcomes[key] = self._rehearse(scenario)
             except BaseException:
                 self.close()
                 raise
@@ -75,7 +76,7 @@ class Sweep:
             (r.revision, r.ready) for r in replicas
         )
 
-    def _trial(self, scenario: Scenario) -> ScenarioOutcome:
+    def _rehearse(self, scenario: Scenario) -> ScenarioOutcome:
         if not self._started:
             copy = bare_copy.start(self.source, self._journal, self._used)
             self._placement, self._faults = self._stack.enter_context(copy)
@@ -93,6 +94,8 @@ class Sweep:
 
         outcome.other_victims = preemption.other_victims(state)
         capacity.Capacity(state, outcome).analyse()
+
+        # A budget that waits for a Pending pod stops blocking if an autoscaler makes room for it.
         for index, blocker in enumerate(outcome.blockers):
             effect = outcome.effects.get(blocker.workload)
             if effect and effect.mitigation:

@@ -10,6 +10,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _NOT_READY = (
@@ -41,32 +42,39 @@ def skipped(
 
 
 def _interruption(source: Source, replica: Replica) -> tuple[str, str]:
+    """Returns the cause code, empty if the loss is harmless, and what happens to a pod that is no replica."""
     if not replica.controller:
         return "no-controller", "no controller creates the pod again if it is evicted or lost"
 
     job = source.find("jobs.batch", owner_of(replica.pod)["name"], replica.namespace)
     if replica.controller != "Job" or not job:
-        return (
-            "",
-            "its pods run to completion or have a negative priority, so their loss is not judged",
-        )
-
-    spec = job["spec"]
-    rules = value_at(job, "spec.podFailurePolicy.rules") or ()
-    actions = (
-        r["action"]
-        for r in rules
-        for c in r.get("onPodConditions") or ()
-        if c["type"] == "DisruptionTarget"
-    )
-    retries = spec.get(
-        "backoffLimitPerIndex", spec.get("backoffLimit", 6) - (value_at(job, "status.failed") or 0)
-    )
-    action = next(actions, "Count")
-    if action == "Ignore" or (action == "Count" and retries > 0):
+        text = "its pods run to completion or have a negative priority, so their loss is not judged"
+        return "", text
+    if _is_retried(job):
         return "", "an evicted or lost pod starts again from the beginning"
 
-    return (
-        "job-not-retried",
-        "an eviction fails the Job for good, as its backoffLimit or podFailurePolicy has no retry",
+    text = (
+        "an eviction fails the Job for good, as its backoffLimit or podFailurePolicy has no retry"
     )
+    return "job-not-retried", text
+
+
+def _is_retried(job: Object) -> bool:
+    """Whether a Job replaces a pod that was evicted."""
+    action = _disruption_action(job)
+    if action != "Count":
+        return action == "Ignore"
+
+    spec = job["spec"]
+    failed = value_at(job, "status.failed") or 0
+    retries: int = spec.get("backoffLimitPerIndex", spec.get("backoffLimit", 6) - failed)
+    return retries > 0
+
+
+def _disruption_action(job: Object) -> str:
+    """Returns the action of the first rule of the podFailurePolicy that matches an evicted pod."""
+    for rule in value_at(job, "spec.podFailurePolicy.rules") or ():
+        conditions = rule.get("onPodConditions") or ()
+        if any(condition["type"] == "DisruptionTarget" for condition in conditions):
+            return str(rule["action"])
+    return "Count"

@@ -11,6 +11,7 @@ from pytest_k8sha.rules.workloads.scheduler import node_affinity
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _RULES = {
@@ -29,39 +30,48 @@ _SHORTAGES = {"Too many pods": "pod slots", "max volume count": "volume attachme
 
 
 def explain(source: Source, replica: Replica, message: str, unavailable: AbstractSet[str]) -> Cause:
-    """The scheduler names only the first filter that failed on each node, so it may report a lack of CPU for a pod
-    whose volume is out of reach. Such causes are therefore looked up first."""
-    message = message.partition(" preemption:")[0]
-    constraints = source.constraints(replica)
-    if "persistentvolumeclaim" in message.lower():
-        return Cause(
-            "unschedulable", f"the scheduler reports: {message.partition(': ')[2].rstrip('.')}"
-        )
+    """Returns why a pod is unschedulable, given the scheduler's message.
 
-    if source.matching(constraints[0]) <= unavailable:
-        pin = node_affinity.only_value(constraints[0], {ZONE, HOST, node_affinity.NODE_NAME})
-        remedy = f"let its nodeSelector and required node affinity allow more than {pin}"
-        remedy += (
-            ", after replicating the data of its volumes, with failover" if constraints[1:] else ""
-        )
+    The scheduler names only the first filter that failed on each node, so it may report a lack of CPU for a pod whose
+    volume is out of reach. Such causes are therefore looked up first.
+    """
+    message = message.partition(" preemption:")[0]
+    if "persistentvolumeclaim" in message.lower():
+        detail = message.partition(": ")[2].rstrip(".")
+        return Cause("unschedulable", f"the scheduler reports: {detail}")
+
+    own, *volumes = source.constraints(replica)
+    if source.matching(own) <= unavailable:
         text = "no other node matches its node selector, node affinity and tolerations"
-        return Cause("node-affinity", text, remedy=remedy if pin else "")
-    if source.matching(*constraints) <= unavailable:
+        return Cause("node-affinity", text, remedy=_unpin(own, has_volumes=bool(volumes)))
+    if source.matching(own, *volumes) <= unavailable:
         return Cause("volume-topology", _volume_location(source, replica))
 
-    lacking = {
-        "CPU" if name == "cpu" else name
-        for name in re.findall(r"Insufficient ([\w./-]*\w)", message)
-    }
-    lacking |= {name for text, name in _SHORTAGES.items() if text in message}
+    lacking = _lacking_resources(message)
     if lacking:
-        return Cause(
-            CAPACITY, f"the other nodes lack {' or '.join(sorted(lacking))}", tuple(sorted(lacking))
-        )
+        return Cause(CAPACITY, f"the other nodes lack {' or '.join(lacking)}", tuple(lacking))
 
-    return rule_in(message) or Cause(
-        "unschedulable", f"the scheduler reports: {message.rstrip('.')}"
-    )
+    verbatim = Cause("unschedulable", f"the scheduler reports: {message.rstrip('.')}")
+    return rule_in(message) or verbatim
+
+
+def _unpin(spec: Object, *, has_volumes: bool) -> str:
+    """Returns the remedy for a pod that selects one node or zone by name; empty for any other pod."""
+    pin = node_affinity.only_value(spec, {ZONE, HOST, node_affinity.NODE_NAME})
+    if not pin:
+        return ""
+
+    remedy = f"let its nodeSelector and required node affinity allow more than {pin}"
+    if has_volumes:
+        return f"{remedy}, after replicating the data of its volumes, with failover"
+    return remedy
+
+
+def _lacking_resources(message: str) -> list[str]:
+    lacking = {name for text, name in _SHORTAGES.items() if text in message}
+    for name in re.findall(r"Insufficient ([\w./-]*\w)", message):
+        lacking.add("CPU" if name == "cpu" else name)
+    return sorted(lacking)
 
 
 def rule_in(message: str) -> Cause | None:

@@ -152,20 +152,23 @@ def to_create(pod: Object, namespace: Mapping[str, Any]) -> Request:
 
 def to_start(pod: Object, namespace: Mapping[str, Any]) -> Iterator[Request]:
     """The requests without which a replacement for a pod does not become ready, whatever its owner is."""
-    labels = labels_of(pod)
     spec = pod.get("spec") or {}
     kubelet = _kubelet(spec.get("nodeName") or "node")
     create = to_create(pod, namespace)
+
     yield create
     yield Request("CREATE", "", "pods/binding", namespace, user=_component("kube-scheduler"))
-    yield Request("UPDATE", "", "pods/status", namespace, labels, kubelet, create.obj)
-    sources = [
-        s
-        for volume in spec.get("volumes") or []
-        for s in (volume.get("projected") or {}).get("sources") or []
-    ]
-    if any("serviceAccountToken" in source for source in sources):
+    yield Request("UPDATE", "", "pods/status", namespace, labels_of(pod), kubelet, create.obj)
+    if _mounts_token(spec):
         yield Request("CREATE", "", "serviceaccounts/token", namespace, user=kubelet)
+
+
+def _mounts_token(spec: Object) -> bool:
+    for volume in spec.get("volumes") or []:
+        sources = (volume.get("projected") or {}).get("sources") or []
+        if any("serviceAccountToken" in source for source in sources):
+            return True
+    return False
 
 
 def to_serve(pod: Object, namespace: Mapping[str, Any], service: Object) -> Iterator[Request]:

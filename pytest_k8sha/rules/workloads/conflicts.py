@@ -26,27 +26,32 @@ def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
         (s["metadata"].get("namespace"), s["metadata"]["name"]): s for s in inventory.services
     }
     for ingress in inventory.ingresses:
-        namespace = ingress["metadata"].get("namespace")
-        names: set[str] = set()
-        problems: dict[str, str] = {}
-        codes: set[str] = set()
-        for field, backend in _backends(ingress["spec"]):
-            names.add(backend["name"])
-            problem = _backend_problem(services.get((namespace, backend["name"])), backend)
-            if problem:
-                problems.setdefault(problem[1], field)
-                codes.add(problem[0])
+        yield _judge_backends(ingress, services)
 
-        text = "; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}"
-        rule = "an Ingress routes to Services and ports that exist"
-        remedy = (
-            "name a Service of the Ingress's namespace in the backend, with one of its spec.ports"
-        )
-        field = next(iter(problems.values()), "")
-        code = ",".join(sorted(codes))
-        yield Finding.that(
-            not problems, ingress, text, rule=rule, remedy=remedy, field=field, code=code
-        )
+
+def _judge_backends(ingress: Object, services: Mapping[tuple[str, str], Object]) -> Finding:
+    namespace = ingress["metadata"].get("namespace")
+    names: set[str] = set()
+    fields: dict[str, str] = {}  # the first field that has each problem, by its message
+    codes: set[str] = set()
+    for field, backend in _backends(ingress["spec"]):
+        names.add(backend["name"])
+        problem = _backend_problem(services.get((namespace, backend["name"])), backend)
+        if problem:
+            code, message = problem
+            fields.setdefault(message, field)
+            codes.add(code)
+
+    targets = ", ".join(sorted(names)) or "no Service"
+    return Finding.that(
+        not fields,
+        ingress,
+        "; ".join(fields) or f"routes to {targets}",
+        rule="an Ingress routes to Services and ports that exist",
+        remedy="name a Service of the Ingress's namespace in the backend, with one of its spec.ports",
+        field=next(iter(fields.values()), ""),
+        code=",".join(sorted(codes)),
+    )
 
 
 def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
@@ -91,18 +96,8 @@ def _backend_problem(service: Object | None, backend: Object) -> tuple[str, str]
 
 @remedies.for_any_kind
 def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
-    overlaps: defaultdict[str, dict[str, Workload]] = defaultdict(dict)
-    for workload in inventory.workloads:
-        selected = inventory.indexes.template_labels(workload.namespace).select(
-            workload.spec.get("selector")
-        )
-        for other in () if workload.derived else selected:
-            if other is not workload:
-                overlaps[str(workload)][str(other)], overlaps[str(other)][str(workload)] = (
-                    other,
-                    workload,
-                )
-
+    """No workload selects the pods of another one in its namespace."""
+    overlaps = _overlaps(inventory)
     for workload in inventory.workloads:
         overlapping = overlaps[str(workload)]
         if workload.derived and not overlapping:
@@ -110,13 +105,15 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
             continue
 
         selector = text(workload.spec.get("selector"))
-        overlap = (
-            f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
-        )
+        observation = f"selects {selector}"
+        if overlapping:
+            others = ", ".join(overlapping)
+            observation = f"its selector {selector} and that of {others} match the same pods"
+
         yield Finding.that(
             not overlapping,
             workload,
-            overlap if overlapping else f"selects {selector}",
+            observation,
             rule="each workload has pods that no other workload selects",
             remedy="give the pods of one of them a label of their own, in spec.selector and spec.template; a selector "
             "is immutable, so create that workload under a new name and delete the old one when the new pods are "
@@ -125,6 +122,21 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
             field="spec.selector",
             code=code_of("overlapping-selectors", overlapping),
         )
+
+
+def _overlaps(inventory: Inventory) -> defaultdict[str, dict[str, Workload]]:
+    """Returns, for each workload, the others that it selects or that select it, all by name."""
+    overlaps: defaultdict[str, dict[str, Workload]] = defaultdict(dict)
+    for workload in inventory.workloads:
+        if workload.derived:  # its selector is only inferred from its pods
+            continue
+
+        templates = inventory.indexes.template_labels(workload.namespace)
+        for other in templates.select(workload.spec.get("selector")):
+            if other is not workload:
+                overlaps[str(workload)][str(other)] = other
+                overlaps[str(other)][str(workload)] = workload
+    return overlaps
 
 
 @check(
@@ -174,23 +186,28 @@ def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
         custom = custom_kinds.of(workload)
         if custom:
             yield custom.check_paused(workload)
-        if workload.kind != "Deployment":
-            continue
+        if workload.kind == "Deployment":
+            yield _judge_pause(workload)
 
-        updated = int((workload.obj.get("status") or {}).get("updatedReplicas") or 0)
-        paused = bool(workload.spec.get("paused"))
-        progress = f"{updated} of {workload.replicas} replicas"
-        resume = commands.command(
-            "kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name
-        )
-        yield Finding.that(
-            not paused or updated >= workload.replicas,
-            workload,
-            f"it is paused: {progress} have the new version"
-            if paused
-            else f"{progress} are up to date",
-            rule="a rollout that has started runs to completion",
-            remedy=f"review the changes to its template since the pause, which roll out at once; then run `{resume}`",
-            field="spec.paused",
-            code="rollout-paused",
-        )
+
+def _judge_pause(deployment: Workload) -> Finding:
+    updated = int((deployment.obj.get("status") or {}).get("updatedReplicas") or 0)
+    progress = f"{updated} of {deployment.replicas} replicas"
+    is_paused = bool(deployment.spec.get("paused"))
+    if is_paused:
+        observation = f"it is paused: {progress} have the new version"
+    else:
+        observation = f"{progress} are up to date"
+
+    resume = commands.command(
+        "kubectl -n {} rollout resume deployment/{}", deployment.namespace, deployment.name
+    )
+    return Finding.that(
+        not is_paused or updated >= deployment.replicas,
+        deployment,
+        observation,
+        rule="a rollout that has started runs to completion",
+        remedy=f"review the changes to its template since the pause, which roll out at once; then run `{resume}`",
+        field="spec.paused",
+        code="rollout-paused",
+    )

@@ -162,47 +162,43 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
             continue
 
         for container in [*workload.containers, *workload.sidecars]:
-            ready = container.get("readinessProbe")
-            live = container.get("livenessProbe")
-            name = f"{workload} container {container.get('name')}"
-            if not ready or not live:
-                yield Finding.not_applicable(
-                    name, "it does not have both probes (see AVL-PRB-001)", about=workload
-                )
-                continue
-
-            ports = {
-                port.get("name"): port.get("containerPort") for port in container.get("ports") or []
-            }
-            identical = handlers_of(ready, ports) == handlers_of(live, ports)
-            ready_seconds = _failure_seconds(ready)
-            live_seconds = _failure_seconds(live)
-            if identical:
-                observation = (
-                    f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
-                )
-                observation += (
-                    f"liveness fails after {live_seconds} s, readiness after {ready_seconds} s"
-                )
-            else:
-                observation = (
-                    f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
-                )
-
-            field = field_path(workload, container, "livenessProbe")
-            yield Finding.that(
-                not identical or live.get("tcpSocket") is not None or live_seconds > ready_seconds,
-                name,
-                observation,
-                rule="a pod that is not ready for a while is taken out of service, not killed",
-                remedy=f"let {field} check only the process itself, "
-                "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
-                about=workload,
-                field=field,
-                code=_IDENTICAL,
-            )
+            yield _compare_probes(workload, container)
 
     yield from unmanaged_pods.unjudged(inventory)
+
+
+def _compare_probes(workload: Workload, container: Object) -> Finding:
+    ready = container.get("readinessProbe")
+    live = container.get("livenessProbe")
+    name = f"{workload} container {container.get('name')}"
+    if not ready or not live:
+        reason = "it does not have both probes (see AVL-PRB-001)"
+        return Finding.not_applicable(name, reason, about=workload)
+
+    ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
+    identical = handlers_of(ready, ports) == handlers_of(live, ports)
+    ready_seconds = _failure_seconds(ready)
+    live_seconds = _failure_seconds(live)
+    if identical:
+        observation = (
+            f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
+            f"liveness fails after {live_seconds} s, readiness after {ready_seconds} s"
+        )
+    else:
+        observation = f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
+
+    field = field_path(workload, container, "livenessProbe")
+    return Finding.that(
+        not identical or live.get("tcpSocket") is not None or live_seconds > ready_seconds,
+        name,
+        observation,
+        rule="a pod that is not ready for a while is taken out of service, not killed",
+        remedy=f"let {field} check only the process itself, "
+        "not its dependencies, or raise its failureThreshold * periodSeconds above the readiness probe's",
+        about=workload,
+        field=field,
+        code=_IDENTICAL,
+    )
 
 
 @check(

@@ -14,7 +14,7 @@ from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
-    from pytest_k8sha.rules.workloads.model import Inventory
+    from pytest_k8sha.rules.workloads.model import Inventory, Object
 
 REASONS = frozenset(
     {
@@ -48,25 +48,38 @@ def check_image_pulls(inventory: Inventory, judge: Judge) -> None:
 def waiting(inventory: Inventory) -> Iterator[Finding]:
     """The pods of each workload, of any kind, can pull their images. Skips workloads without a scheduled pod."""
     managed = [(workload, inventory.pods_of(workload)) for workload in inventory.workloads]
-    for owner, all_pods in [*managed, *by_owner(inventory).items()]:
-        pods = [pod for pod in all_pods if pod["spec"].get("nodeName")]
-        if not pods:
+    for owner, pods in [*managed, *by_owner(inventory).items()]:
+        scheduled = [pod for pod in pods if pod["spec"].get("nodeName")]
+        if scheduled:
+            yield _judge_pulls(owner, scheduled)
+        else:
             yield Finding.skipped(owner, "it has no pod on a node, so no image is pulled")
-            continue
 
-        stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
-        names = {pod_name for pod_name, *_ in stuck}
-        reasons = "; ".join(
-            sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck})
-        )
-        problem = f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
-        observation = problem if stuck else f"{len(pods)} pods have their images"
-        remedy = "correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
-        remedy += "registry; until then a pod that is lost is not replaced"
-        code = code_of("image-pull-failed", (image for _, image, *_ in stuck))
-        yield Finding.that(
-            not stuck, owner, observation, rule="every pod has its images", remedy=remedy, code=code
-        )
+
+def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
+    stuck = set()
+    images = []
+    reasons = set()
+    for pod in pods:
+        for image, reason, message in _missing(pod):
+            stuck.add(pod["metadata"]["name"])
+            images.append(image)
+            reasons.add(f"{reason} for {image}: {message}")
+
+    observation = f"{len(pods)} pods have their images"
+    if stuck:
+        details = "; ".join(sorted(reasons))
+        observation = f"{len(stuck)} of {len(pods)} pods cannot pull an image: {details}"
+
+    return Finding.that(
+        not stuck,
+        owner,
+        observation,
+        rule="every pod has its images",
+        remedy="correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
+        "registry; until then a pod that is lost is not replaced",
+        code=code_of("image-pull-failed", images),
+    )
 
 
 def _missing(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:

@@ -31,48 +31,53 @@ def route_to(
 ) -> Route | None:
     """Returns the Service that clients probably use to reach a port of the ``servers`` among ``pods``: preferably one
     with a cluster IP, and of those the one that selects the most servers."""
-    targets = {
-        port,
-        *(p.get("name") for p in container.get("ports") or [] if p["containerPort"] == port),
-    }
+    names = [p.get("name") for p in container.get("ports") or [] if p["containerPort"] == port]
+    targets = {port, *names}
+
     choices = []
     for service in services:
         spec = service["spec"]
-        namespace = service["metadata"]["namespace"]
-        selected = [
-            name for name, pod in pods.items() if covers(spec.get("selector"), labels_of(pod))
-        ]
-        ports = [
-            p["port"]
-            for p in spec.get("ports") or []
-            if (p.get("targetPort") or p["port"]) in targets
-        ]
-        if ports and (count := len({*selected} & {*servers})):
-            ip = spec.get("clusterIP") or "None"
-            if ip == "None":
-                choices.append(
-                    (0, count, Route(f"{name_of(service)}.{namespace}.svc:{port}", selected))
-                )
-            else:
-                choices.append((1, count, Route(join_host_port(ip, ports[0]), selected)))
+        selector = spec.get("selector")
+        selected = [name for name, pod in pods.items() if covers(selector, labels_of(pod))]
+        server_count = len(set(selected).intersection(servers))
+        service_port = _port_for(spec, targets)
+        if service_port is None or not server_count:
+            continue
+
+        ip = spec.get("clusterIP") or "None"
+        has_ip = ip != "None"
+        if has_ip:
+            address = join_host_port(ip, service_port)
+        else:  # the name of a headless Service resolves to the pods, so their own port applies
+            address = f"{name_of(service)}.{service['metadata']['namespace']}.svc:{port}"
+        choices.append(((has_ip, server_count), Route(address, selected)))
 
     if not choices:
         return None
 
-    return max(choices, key=lambda choice: choice[:2])[2]
+    _, route = max(choices, key=lambda choice: choice[0])
+    return route
+
+
+def _port_for(service_spec: Object, targets: Collection[object]) -> int | None:
+    """Returns the first port of a Service that leads to one of the container's port names or numbers."""
+    for entry in service_spec.get("ports") or []:
+        if (entry.get("targetPort") or entry["port"]) in targets:
+            port: int = entry["port"]
+            return port
+    return None
 
 
 def temporary_volume(pod_spec: Object, container: Object, path: str) -> str:
     """Describes the volume of a path if it ends with the pod; empty if it is persistent."""
-    mounts = {
-        mount["mountPath"].rstrip("/"): mount["name"]
-        for mount in container.get("volumeMounts") or []
-    }
-    mount_path = max(
-        (mount for mount in mounts if f"{path}/".startswith(f"{mount}/")), key=len, default=None
-    )
-    if mount_path is None:
+    mounts = {m["mountPath"].rstrip("/"): m["name"] for m in container.get("volumeMounts") or []}
+    parents = [mount_path for mount_path in mounts if f"{path}/".startswith(f"{mount_path}/")]
+    if not parents:
         return "the container's own file system"
 
-    volume = next(volume for volume in pod_spec["volumes"] if volume["name"] == mounts[mount_path])
-    return next((f"an {kind} volume" for kind in ("emptyDir", "ephemeral") if kind in volume), "")
+    name = mounts[max(parents, key=len)]
+    volume = next(volume for volume in pod_spec["volumes"] if volume["name"] == name)
+    for kind in ("emptyDir", "ephemeral"):
+        if kind in volume:
+            return f"an {kind} volume"
+    return ""

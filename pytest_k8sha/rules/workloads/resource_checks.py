@@ -72,12 +72,15 @@ class Problem(str):
 
 def describe_patch(patch: Mapping[str, Any]) -> str:
     """Returns a merge patch in words, such as ``Set spec.replicas to 2``."""
-    text = " and ".join(
-        f"remove {'.'.join(path)}"
-        if value is None
-        else f"set {'.'.join(path)} to {json.dumps(value)}"
-        for path, value in _leaves(patch)
-    )
+    steps = []
+    for path, value in _leaves(patch):
+        field = ".".join(path)
+        if value is None:
+            steps.append(f"remove {field}")
+        else:
+            steps.append(f"set {field} to {json.dumps(value)}")
+
+    text = " and ".join(steps)
     return text[:1].upper() + text[1:]
 
 

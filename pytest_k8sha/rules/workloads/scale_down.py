@@ -87,20 +87,22 @@ def dips(inventory: Inventory) -> Iterator[Finding]:
     """Each autoscaler keeps half of its maximum of replicas through a dip of `DIP` seconds in the load. Raises
     `NotEvaluated` where there is no autoscaler."""
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
+    field = "spec.behavior.scaleDown.stabilizationWindowSeconds"
+    slower = "have its policies remove fewer replicas at a time, such as 10 percent in 60 s"
+    remedy = f"set {field}: {WINDOW}, its default; or at least {DIP}, or {slower}"
+
     for scaler in inventory.autoscalers:
         most = int(scaler["spec"]["maxReplicas"])
-        left = _left(scaler)
-        field = "spec.behavior.scaleDown.stabilizationWindowSeconds"
+        left = _replicas_after_dip(scaler)
         remaining = f"{left} of {most} replicas are left after {DIP} s without measured load"
-        text = f"stabilizationWindowSeconds {window(scaler)}: {remaining}"
-        code = "scale-down-too-fast"
-        rule = f"an autoscaler removes no more than half of its replicas within {DIP} s"
-        slower = "have its policies remove fewer replicas at a time, such as 10 percent in 60 s"
-        remedy = remedies.for_autoscaler(
-            scaler, f"set {field}: {WINDOW}, its default; or at least {DIP}, or {slower}"
-        )
         yield Finding.that(
-            left * 2 >= most, scaler, text, rule=rule, remedy=remedy, code=code, field=field
+            left * 2 >= most,
+            scaler,
+            f"stabilizationWindowSeconds {window(scaler)}: {remaining}",
+            rule=f"an autoscaler removes no more than half of its replicas within {DIP} s",
+            remedy=remedies.for_autoscaler(scaler, remedy),
+            code="scale-down-too-fast",
+            field=field,
         )
 
 
@@ -108,37 +110,41 @@ def _rules(scaler: Object) -> Mapping[str, Any]:
     return (scaler["spec"].get("behavior") or {}).get("scaleDown") or {}
 
 
-def _left(scaler: Object) -> int:
+def _replicas_after_dip(scaler: Object) -> int:
     """Returns how many of ``maxReplicas`` remain after the dip, using the controller's algorithm
     (``calculateScaleDownLimitWithBehaviors``)."""
     rules = _rules(scaler)
-    spec = scaler["spec"]
-    now = int(spec["maxReplicas"])
-    least = int(spec.get("minReplicas") or 1)
+    replicas = int(scaler["spec"]["maxReplicas"])
+    least = int(scaler["spec"].get("minReplicas") or 1)
     if rules.get("selectPolicy") == "Disabled":
-        return now
+        return replicas
 
-    # The policy with the smallest change keeps the most replicas.
-    choose = max if rules.get("selectPolicy") == "Min" else min
-    removed: dict[int, int] = {}
+    removed: dict[int, int] = {}  # by the second of each evaluation
     for moment in range(LOOK, DIP + 1, LOOK):
         if moment <= window(scaler):
             continue  # the last high recommendation is still within the window
 
         kept = []
         for policy in rules.get("policies") or POLICIES:
-            before = now + sum(
-                count for when, count in removed.items() if moment - when < policy["periodSeconds"]
-            )
-            value = int(policy["value"])
-            # Rounded down. The controller uses floating point, in which 20 reduced by 80 percent is just below 4.
-            kept.append(
-                before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))
-            )
+            period_start = moment - policy["periodSeconds"]
+            in_period = sum(count for when, count in removed.items() if when > period_start)
+            kept.append(_kept_by(policy, replicas + in_period))
 
-        removed[moment] = now - max(least, min(now, choose(kept)))
-        now -= removed[moment]
-    return now
+        # The policy with the smallest change keeps the most replicas.
+        limit = max(kept) if rules.get("selectPolicy") == "Min" else min(kept)
+        removed[moment] = replicas - max(least, min(replicas, limit))
+        replicas -= removed[moment]
+    return replicas
+
+
+def _kept_by(policy: Mapping[str, Any], before: int) -> int:
+    """Returns how many replicas a policy keeps of those at the start of its period."""
+    value = int(policy["value"])
+    if policy["type"] == "Pods":
+        return before - value
+
+    # Rounded down. The controller uses floating point, in which 20 reduced by 80 percent is just below 4.
+    return int(before * (1 - value / 100))
 
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from difflib import SequenceMatcher, get_close_matches
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache, partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -162,18 +162,19 @@ def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
 def _meant_namespaces(
     manifests: Manifests, ref: ObjectRef, selector: Object | None
 ) -> Iterator[str]:
-    """Those with matching pods that lack such an object. ``default`` may stand for one that is chosen later."""
+    """Yields the namespaces that have matching pods, and lack such a Service or budget for them."""
+    # ``default`` may stand for a namespace that is chosen later.
+    if not selector or ref.namespace == "default":
+        return
+
     indexes = manifests.inventory.indexes
     is_service = ref.kind == "Service"
     full = {"matchLabels": selector} if is_service else selector
-    for name in (
-        sorted({*indexes.workloads, *indexes.pods})[:200]
-        if selector and ref.namespace != "default"
-        else ()
-    ):
+    selectors_in = indexes.service_selectors if is_service else indexes.budget_selectors
+    for name in sorted({*indexes.workloads, *indexes.pods})[:200]:
         pods = [workload.labels for workload in indexes.template_labels(name).select(full)]
         pods += map(labels_of, indexes.pod_labels(name).select(full))
-        rivals = (indexes.service_selectors if is_service else indexes.budget_selectors)(name)
+        rivals = selectors_in(name)
         if pods and name != "default" and manifests.shows_pods(name) and not rivals.matching(*pods):
             yield name
 
@@ -211,42 +212,45 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
     """Each Service and each PodDisruptionBudget selects pods, and these have each named target port. Skips Services
     without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that match no pod by
     design."""
-    namespaces: dict[str, _Targets] = {}
-    selecting = [(service, True) for service in inventory.services] + [
-        (b, False) for b in inventory.budgets
-    ]
-    for obj, is_service in selecting:
-        spec = obj.get("spec") or {}
-        namespace = obj["metadata"].get("namespace", "")
-        selector = spec.get("selector")
-        if is_service and (not selector or spec.get("type") == "ExternalName"):
-            yield Finding.not_applicable(obj, "it has no selector")
-            continue
-        if namespace not in namespaces:
-            namespaces[namespace] = _Targets(inventory, namespace)
-
-        targets = namespaces[namespace]
-        full = {"matchLabels": selector} if is_service else selector
-        plain = required_labels(full)
-        if next(targets.specs.select(full), None):
-            if is_service:
-                running = [
-                    workload for workload in targets.workloads.select(full) if workload.replicas
-                ]
-                yield _too_wide(obj, running) or _ports(
-                    obj, (spec for _, spec in targets.specs.select(full))
-                )
-            else:
-                yield Finding.passed(obj, f"selects {text(selector)}")
-        elif reason := targets.expected_empty(obj, plain):
-            yield Finding.not_applicable(obj, reason)
+    targets_in = cache(partial(_Targets, inventory))
+    for service in inventory.services:
+        spec = service.get("spec") or {}
+        if not spec.get("selector") or spec.get("type") == "ExternalName":
+            yield Finding.not_applicable(service, "it has no selector")
         else:
-            field = (
-                "spec.selector.matchLabels"
-                if "matchLabels" in (selector or {})
-                else "spec.selector"
-            )
-            yield _misses(obj, text(selector), targets.nearest(plain), field, plain)
+            yield _judge_service(service, targets_in(service["metadata"].get("namespace", "")))
+
+    for budget in inventory.budgets:
+        yield _judge_budget(budget, targets_in(budget["metadata"].get("namespace", "")))
+
+
+def _judge_service(service: Object, targets: _Targets) -> Finding:
+    selector = {"matchLabels": service["spec"]["selector"]}
+    if not next(targets.specs.select(selector), None):
+        return _judge_no_match(service, selector, targets)
+
+    running = [workload for workload in targets.workloads.select(selector) if workload.replicas]
+    pod_specs = (spec for _, spec in targets.specs.select(selector))
+    return _too_wide(service, running) or _judge_named_ports(service, pod_specs)
+
+
+def _judge_budget(budget: Object, targets: _Targets) -> Finding:
+    selector = (budget.get("spec") or {}).get("selector")
+    if not next(targets.specs.select(selector), None):
+        return _judge_no_match(budget, selector, targets)
+    return Finding.passed(budget, f"selects {text(selector)}")
+
+
+def _judge_no_match(obj: Object, selector: Object | None, targets: _Targets) -> Finding:
+    """``selector`` is that of the object as a LabelSelector, which the selector of a Service is not."""
+    labels = required_labels(selector)
+    reason = targets.expected_empty(obj, labels)
+    if reason:
+        return Finding.not_applicable(obj, reason)
+
+    written = (obj.get("spec") or {}).get("selector")
+    field = "spec.selector.matchLabels" if "matchLabels" in (written or {}) else "spec.selector"
+    return _misses(obj, text(written), targets.nearest(labels), field, labels)
 
 
 def _misses(
@@ -311,7 +315,7 @@ def _port_numbers(workload: Workload) -> set[object]:
     return {port.get("containerPort") for port in ports_of(long_running(workload.pod))}
 
 
-def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
+def _judge_named_ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     spec = service["spec"]
     unknown = [
         p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)

@@ -98,27 +98,36 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
         spec = service.get("spec") or {}
         address = spec.get("clusterIP") or "None"
         ports = [p for p in spec.get("ports") or [] if p.get("protocol", "TCP") == "TCP"]
-        if address == "None" or not ports or not _selects_all(inventory, service, workload):
-            continue
-
-        scheme, path = _scheme_and_path(inventory, workload, ports[0])
-        if scheme == "tcp":
-            scheme, path = _shared_request(inventory, service, ports[0])
-
-        annotations = annotations_of(service)
-        path = annotations.get(PATH, path)
-        scheme = "http" if annotations.get(PATH) and scheme == "tcp" else scheme
-        rate = _number(annotations.get(RATE), DEFAULT_RATE, most=1000.0)
-        timeout = _number(annotations.get(TIMEOUT), DEFAULT_TIMEOUT, most=60.0)
-        load = _number(annotations.get(LOAD), DEFAULT_LOAD, most=1000.0)
-        entry = ports[0]
-        port = int(ports[0]["port"])
-        instance = str(annotations.get(INSTANCE, ""))
-        frontend = ServiceFrontend(
-            workload, service, address, port, scheme, path, rate, timeout, entry, instance, load
-        )
-        frontends.append(frontend)
+        if address != "None" and ports and _selects_all(inventory, service, workload):
+            frontends.append(_frontend(inventory, workload, service, ports[0]))
     return frontends
+
+
+def _frontend(
+    inventory: Inventory, workload: Workload, service: Object, port: Object
+) -> ServiceFrontend:
+    """The request is that of a readiness probe, unless the annotations of the Service say otherwise."""
+    scheme, path = _scheme_and_path(inventory, workload, port)
+    if scheme == "tcp":
+        scheme, path = _shared_request(inventory, service, port)
+
+    annotations = annotations_of(service)
+    if annotations.get(PATH) and scheme == "tcp":
+        scheme = "http"
+
+    return ServiceFrontend(
+        workload,
+        service,
+        address=service["spec"]["clusterIP"],
+        port=int(port["port"]),
+        scheme=scheme,
+        path=annotations.get(PATH, path),
+        rate=_number(annotations.get(RATE), DEFAULT_RATE, most=1000.0),
+        timeout=_number(annotations.get(TIMEOUT), DEFAULT_TIMEOUT, most=60.0),
+        entry=port,
+        instance=str(annotations.get(INSTANCE, "")),
+        load=_number(annotations.get(LOAD), DEFAULT_LOAD, most=1000.0),
+    )
 
 
 def _selects_all(inventory: Inventory, service: Object, workload: Workload) -> bool:
@@ -131,27 +140,30 @@ def _selects_all(inventory: Inventory, service: Object, workload: Workload) -> b
 
 def _shared_request(inventory: Inventory, service: Object, port: Object) -> tuple[str, str]:
     """The scheme and path of any workload behind a Service that has them: its pods all get the same requests."""
-    workloads = inventory.indexes.workloads[service["metadata"].get("namespace", "")]
     selector = service["spec"].get("selector")
-    requests = (
-        _scheme_and_path(inventory, w, port)
-        for w in workloads
-        if w.replicas and covers(selector, w.labels)
-    )
-    return next((request for request in requests if request[0] != "tcp"), ("tcp", ""))
+    for workload in inventory.indexes.workloads[service["metadata"].get("namespace", "")]:
+        if workload.replicas and covers(selector, workload.labels):
+            scheme, path = _scheme_and_path(inventory, workload, port)
+            if scheme != "tcp":
+                return scheme, path
+    return "tcp", ""
 
 
 def _scheme_and_path(inventory: Inventory, workload: Workload, port: Object) -> tuple[str, str]:
     """The scheme and path for requests to a Service port, taken from the readiness probe of the same container port."""
     target = port.get("targetPort", port["port"])
     for container in inventory.serving(workload):
-        names = {p.get("name"): p.get("containerPort") for p in container.get("ports") or []}
-        http_get = ((container.get("readinessProbe") or {}).get("httpGet")) or {}
-        if http_get and names.get(http_get.get("port"), http_get.get("port")) == names.get(
-            target, target
-        ):
-            secure = str(http_get.get("scheme", "HTTP")).upper() == "HTTPS"
-            return ("https" if secure else "http"), str(http_get.get("path") or "/")
+        http_get = (container.get("readinessProbe") or {}).get("httpGet")
+        if not http_get:
+            continue
+
+        # Both the probe and the Service may name the port, or give its number.
+        numbers = {p.get("name"): p.get("containerPort") for p in container.get("ports") or []}
+        probed = http_get.get("port")
+        if numbers.get(probed, probed) == numbers.get(target, target):
+            is_secure = str(http_get.get("scheme", "HTTP")).upper() == "HTTPS"
+            scheme = "https" if is_secure else "http"
+            return scheme, str(http_get.get("path") or "/")
     return "tcp", ""
 
 

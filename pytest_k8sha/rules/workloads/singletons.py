@@ -21,7 +21,7 @@ def runs_in(program: SingletonProgram, container: Object) -> bool:
     from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 
     arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
-    # On a twin the subcommand is redacted, and advice to add a replica could corrupt data.
+    # On a copy the subcommand is redacted, and advice to add a replica could corrupt data.
     may_match = (
         argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument))
         for argument in arguments[:2]

@@ -48,11 +48,11 @@ def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
 
 def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[Finding]:
     """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
-    statuses = {
-        (c["metadata"].get("namespace", ""), c["metadata"]["name"]): c.get("status") or {}
-        for c in claims
-    }
-    phases = {key: status.get("phase", "") for key, status in statuses.items()}
+    phases = {}
+    for claim in claims:
+        key = (claim["metadata"].get("namespace", ""), claim["metadata"]["name"])
+        phases[key] = (claim.get("status") or {}).get("phase", "")
+
     for workload in inventory.workloads:
         if workload.kind != "StatefulSet" or workload.derived:
             continue
@@ -60,17 +60,20 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
             yield Finding.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
             continue
 
-        problems = [*_pods(inventory, workload), *_claims(workload, phases)]
-        observation = (
-            "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready"
+        problems = [*_pod_problems(inventory, workload), *_claim_problems(workload, phases)]
+        codes = [code for code, _ in problems]
+        texts = [text for _, text in problems]
+        yield Finding.that(
+            not problems,
+            workload,
+            "; ".join(texts) or f"{workload.replicas} pods are ready",
+            rule=f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound",
+            remedy="read the events of the pod or claim that is named, and the log of the container's last run",
+            code=code_of("unhealthy", codes),
         )
-        rule = f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound"
-        remedy = "read the events of the pod or claim that is named, and the log of the container's last run"
-        code = code_of("unhealthy", (code for code, _ in problems))
-        yield Finding.that(not problems, workload, observation, rule=rule, remedy=remedy, code=code)
 
 
-def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
+def _pod_problems(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
     pods = inventory.pods_of(workload)
     ready = sum(is_ready(pod) for pod in pods)
     if ready < workload.replicas:
@@ -84,7 +87,9 @@ def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]
                 yield "frequent-restarts", text
 
 
-def _claims(workload: Workload, phases: Mapping[tuple[str, str], str]) -> Iterator[tuple[str, str]]:
+def _claim_problems(
+    workload: Workload, phases: Mapping[tuple[str, str], str]
+) -> Iterator[tuple[str, str]]:
     """Returns the unbound claims, by the names that the controller generates (``TEMPLATE-SET-NUMBER``)."""
     first = int((workload.spec.get("ordinals") or {}).get("start") or 0)
     for template in workload.spec.get("volumeClaimTemplates") or []:

@@ -42,17 +42,18 @@ class ClusterState:
     @cached_property
     def system_requests(self) -> list[Request]:
         """The requests that start system pods. Static pods run without the API server."""
-        pods = {
-            (pod["metadata"]["namespace"], controller(pod).get("name")): pod
-            for pod in self.pods
-            if pod["metadata"]["namespace"] in SYSTEM_NAMESPACES
-            and controller(pod).get("kind") != "Node"
-        }
-        samples = list(pods.values()) or [{"metadata": {"namespace": "kube-system"}}]
-        homes = ((pod, self.namespace(pod["metadata"]["namespace"])) for pod in samples)
-        return [
-            request for pod, home in homes for request in admission_requests.to_start(pod, home)
-        ]
+        by_controller = {}
+        for pod in self.pods:
+            namespace = pod["metadata"]["namespace"]
+            if namespace in SYSTEM_NAMESPACES and controller(pod).get("kind") != "Node":
+                by_controller[namespace, controller(pod).get("name")] = pod
+
+        requests: list[Request] = []
+        for pod in list(by_controller.values()) or [{"metadata": {"namespace": "kube-system"}}]:
+            requests += admission_requests.to_start(
+                pod, self.namespace(pod["metadata"]["namespace"])
+            )
+        return requests
 
     @cached_property
     def dependencies(self) -> dict[str, set[str]]:

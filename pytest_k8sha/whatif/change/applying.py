@@ -81,62 +81,62 @@ class Applier:
     """The objects with fields that either the change removes or another writer added."""
 
     def apply(self, manifest: Object, base: Object | None) -> Iterator[Finding]:
+        """Creates or updates one object. ``base`` is its manifest before the change. Yields nothing if it is equal."""
         key = Key.of(manifest)
         try:
             kind = self.client.discovery.find(manifest["apiVersion"], key.kind)
         except KindNotServed:
-            is_unread = any(
-                name.endswith((f".{key.group}", DEFINITIONS)) for name in self.source.unread
-            )
-            unless = (
-                "the copy may lack this API"
-                if is_unread and key.group not in BUILT_IN_GROUPS
-                else ""
-            )
+            unless = "the copy may lack this API" if self._may_lack_group(key.group) else ""
             if not (unless and manifest == base):
                 text = f"{manifest['apiVersion']} {key.kind} is not served"
                 yield harmful(key, text, "kind-not-served", unless=unless)
             return
 
         if kind.qualified in self.source.unread:
-            if manifest != base:
-                text = f"it was not applied, because {kind.qualified} could not be read"
-                yield (
-                    Finding.skipped(key, text)
-                    if key[:2] in DATA
-                    else Finding.inconclusive(key, text)
-                )
+            if manifest == base:
+                return
+
+            text = f"it was not applied, because {kind.qualified} could not be read"
+            if (key.group, key.kind) in DATA:
+                yield Finding.skipped(key, text)
+            else:
+                yield Finding.inconclusive(key, text)
             return
 
+        write = partial(self._write, kind, manifest, base)
         try:
-            write = partial(self._write, kind, manifest, base)
             verb = eventually(
                 write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT
             )
         except _Skipped:
-            yield Finding.skipped(
-                key, "it is not updated, because an annotation tells its deployment tool to skip it"
-            )
+            reason = "it is not updated, because an annotation tells its deployment tool to skip it"
+            yield Finding.skipped(key, reason)
             return
         except _Rejected as error:
-            is_redacted = not merging.contains(redacted(manifest), without_delay(manifest))
-            reads_values = key.group in self.custom_groups or "redacted-" in str(error)
-            unless = (
-                "the cause may be a value that the copy redacts"
-                if is_redacted and reads_values
-                else ""
-            )
-            yield harmful(key, f"the API server rejects it: {error}", "rejected", unless=unless)
+            yield self._judge_rejection(key, manifest, str(error))
             return
 
-        if verb:
-            self.changed.add(key)
-            yield of_object(key, verb, self.custom_groups)
-            yield from self._webhook_effects(kind, manifest, verb)
-            if key.kind == "CustomResourceDefinition":
-                eventually(
-                    lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT
-                )
+        if not verb:
+            return
+
+        self.changed.add(key)
+        yield of_object(key, verb, self.custom_groups)
+        yield from self._webhook_effects(kind, manifest, verb)
+        if key.kind == "CustomResourceDefinition":
+            eventually(lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT)
+
+    def _may_lack_group(self, group: str) -> bool:
+        """Whether the source may serve an API group that the copy does not, because something could not be read."""
+        is_unread = any(name.endswith((f".{group}", DEFINITIONS)) for name in self.source.unread)
+        return is_unread and group not in BUILT_IN_GROUPS
+
+    def _judge_rejection(self, key: Key, manifest: Object, message: str) -> Finding:
+        is_redacted = not merging.contains(redacted(manifest), without_delay(manifest))
+        reads_values = key.group in self.custom_groups or "redacted-" in message
+        unless = ""
+        if is_redacted and reads_values:
+            unless = "the cause may be a value that the copy redacts"
+        return harmful(key, f"the API server rejects it: {message}", "rejected", unless=unless)
 
     def change(self, change: Change) -> Iterator[Finding]:
         """Makes one change of a fix. Yields only failed and inconclusive effects."""

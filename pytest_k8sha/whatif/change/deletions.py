@@ -32,51 +32,65 @@ _KEEP_OBJECT = (
 
 
 def effects(rehearsal: Rehearsal) -> Iterator[Finding]:
+    """Yields what pruning covers, and the objects that the change deletes or creates again."""
     rehearsal.require("persistentvolumeclaims", "services")
-    before = rehearsal.before
     plan = rehearsal.pruning
     yield Finding.passed("pruning", f"it covers {plan.scope}")
-    yield from (
-        Finding.passed(key, "it is not in the manifests, but is exempt from pruning")
-        for key in plan.kept
-    )
-    unread = sorted(before.snapshot.unread)
-    if unread:
-        yield Finding.skipped(
-            "pruning", f"it cannot cover what could not be read: {', '.join(unread)}"
-        )
+    for key in plan.kept:
+        yield Finding.passed(key, "it is not in the manifests, but is exempt from pruning")
 
-    for key in plan.deleted:
-        is_unread = any(
-            name.startswith(key.kind.lower()[:-1]) and name.partition(".")[2] == key.group
-            for name in unread
-        )
-        if is_unread and key not in before.objects and key.kind not in {"Secret", "ConfigMap"}:
-            yield Finding.inconclusive(
-                key, "it is deleted if it exists; its kind could not be read"
-            )
+    yield from _unread(rehearsal)
 
-    for key in sorted(before.objects.keys() - rehearsal.after.objects.keys()):
-        obj = before.objects[key]
-        if key.kind == "PersistentVolumeClaim":
-            if owner_of(obj).get("kind") != "Pod":  # else an ephemeral volume
-                yield harmful(key, f"it is deleted{_volume(rehearsal, obj)}", "claim-deleted")
-        elif key.kind in _WORKLOADS or (key.kind in {"Pod", "ReplicaSet"} and key in plan.deleted):
-            if value_at(obj, "spec.replicas") == 0 or is_terminated(obj):
-                yield Finding.passed(key, "it is deleted, and has no running pod")
-            else:
-                yield harmful(key, "it is deleted", "deleted")
-        elif key.kind in _IMPORTANT and (key.namespace or key in plan.deleted):
-            contents = (
-                ", with all its objects"
-                if key.kind in {"Namespace", "CustomResourceDefinition"}
-                else ""
-            )
-            yield harmful(key, f"it is deleted{contents}", "deleted")
-        elif key in plan.deleted:
-            yield of_object(key, "deleted", rehearsal.custom_groups)
+    pruned = set(plan.deleted)
+    for key in sorted(rehearsal.before.objects.keys() - rehearsal.after.objects.keys()):
+        finding = _judge_deletion(rehearsal, key, pruned)
+        if finding:
+            yield finding
 
     yield from _recreated(rehearsal)
+
+
+def _unread(rehearsal: Rehearsal) -> Iterator[Finding]:
+    """Yields the deletions that are unknown, because the user may not read their kind."""
+    before = rehearsal.before
+    unread = sorted(before.snapshot.unread)
+    if unread:
+        reason = f"it cannot cover what could not be read: {', '.join(unread)}"
+        yield Finding.skipped("pruning", reason)
+
+    for key in rehearsal.pruning.deleted:
+        # Without its last letter, a kind is also the start of a plural such as networkpolicies.
+        stem = key.kind.lower()[:-1]
+        is_unread = any(
+            name.startswith(stem) and name.partition(".")[2] == key.group for name in unread
+        )
+        if is_unread and key not in before.objects and key.kind not in {"Secret", "ConfigMap"}:
+            reason = "it is deleted if it exists; its kind could not be read"
+            yield Finding.inconclusive(key, reason)
+
+
+def _judge_deletion(rehearsal: Rehearsal, key: Key, pruned: set[Key]) -> Finding | None:
+    """Returns None for an object that only disappears with another one, such as the pod of a Deployment."""
+    obj = rehearsal.before.objects[key]
+    is_pruned = key in pruned
+    if key.kind == "PersistentVolumeClaim":
+        if owner_of(obj).get("kind") == "Pod":  # an ephemeral volume
+            return None
+        return harmful(key, f"it is deleted{_volume(rehearsal, obj)}", "claim-deleted")
+
+    if key.kind in _WORKLOADS or (key.kind in {"Pod", "ReplicaSet"} and is_pruned):
+        if value_at(obj, "spec.replicas") == 0 or is_terminated(obj):
+            return Finding.passed(key, "it is deleted, and has no running pod")
+        return harmful(key, "it is deleted", "deleted")
+
+    if key.kind in _IMPORTANT and (key.namespace or is_pruned):
+        if key.kind in {"Namespace", "CustomResourceDefinition"}:
+            return harmful(key, "it is deleted, with all its objects", "deleted")
+        return harmful(key, "it is deleted", "deleted")
+
+    if is_pruned:
+        return of_object(key, "deleted", rehearsal.custom_groups)
+    return None
 
 
 def _recreated(rehearsal: Rehearsal) -> Iterator[Finding]:

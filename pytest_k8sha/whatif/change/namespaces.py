@@ -21,17 +21,19 @@ class Namespaces:
     def __init__(
         self, manifests: Sequence[Object], kinds: Iterable[Kind], live: Collection[Key]
     ) -> None:
-        definitions = [obj for obj in manifests if obj["kind"] == "CustomResourceDefinition"]
-        self._namespaced = {
-            (str(value_at(crd, "spec.group")), str(value_at(crd, "spec.names.kind"))): value_at(
-                crd, "spec.scope"
-            )
-            != "Cluster"
-            for crd in definitions
-        } | {(kind.group, kind.kind): kind.namespaced for kind in kinds}
-        self.default = _infer(
-            {key for key in map(Key.of, manifests) if self._namespaced.get(key[:2])}, live
-        )
+        # By API group and kind. The manifests may define kinds that the cluster does not serve yet.
+        self._namespaced: dict[tuple[str, str], bool] = {}
+        for obj in manifests:
+            if obj["kind"] == "CustomResourceDefinition":
+                group = str(value_at(obj, "spec.group"))
+                name = str(value_at(obj, "spec.names.kind"))
+                self._namespaced[group, name] = value_at(obj, "spec.scope") != "Cluster"
+        for kind in kinds:
+            self._namespaced[kind.group, kind.kind] = kind.namespaced
+
+        keys = [Key.of(obj) for obj in manifests]
+        namespaced = {key for key in keys if self._namespaced.get((key.group, key.kind))}
+        self.default = _infer(namespaced, live)
 
     def assign(self, manifests: Iterable[Object]) -> dict[Key, Object]:
         result = {}

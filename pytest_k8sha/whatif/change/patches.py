@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import chain
 from typing import TYPE_CHECKING, TypeVar
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.twin.controllers import WORKLOADS
 from pytest_k8sha.clusters.providers.twin.definitions import with_schemas
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.whatif import scenarios, sweep
 from pytest_k8sha.whatif.bare_copy import UsedCopy
@@ -189,26 +188,24 @@ def _set_drain_gains(
 
 def _replicas(state: State, outcomes: Sequence[ScenarioOutcome]) -> _Replicas:
     """Takes the worst zone and the worst node, since a rollout moves pods. Zones come first."""
-    by_event: defaultdict[str, list[ScenarioOutcome]] = defaultdict(list)
-    for outcome in outcomes:
-        domain = "node" if outcome.scenario.by_node_name else "zone"
-        by_event[
-            f"the loss of a {domain}" if outcome.scenario.action == "lose" else _UPGRADE
-        ].append(outcome)
-
-    result = {
-        (event, name): (ready, ready)
-        for event in by_event
-        for name, ready in state.source.ready.items()
-    }
+    by_event = grouped((_event_of(outcome), outcome) for outcome in outcomes)
+    result: _Replicas = {}
     for event, group in by_event.items():
-        for effect in chain.from_iterable(outcome.effects.values() for outcome in group):
-            lowest, after = result[event, effect.workload]
-            result[event, effect.workload] = (
-                min(lowest, effect.lowest),
-                min(after, effect.remaining),
-            )
+        for workload, ready in state.source.ready.items():
+            result[event, workload] = (ready, ready)
+
+        for outcome in group:
+            for effect in outcome.effects.values():
+                key = (event, effect.workload)
+                lowest, after = result[key]
+                result[key] = (min(lowest, effect.lowest), min(after, effect.remaining))
     return result
+
+
+def _event_of(outcome: ScenarioOutcome) -> str:
+    if outcome.scenario.action != "lose":
+        return _UPGRADE
+    return "the loss of a node" if outcome.scenario.by_node_name else "the loss of a zone"
 
 
 def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterator[Finding]:

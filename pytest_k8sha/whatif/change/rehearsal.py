@@ -1,4 +1,4 @@
-"""Applies a change to a temporary copy. The cluster itself is only read, even if it is a twin."""
+"""Applies a change to a temporary copy. The cluster itself is only read, even if it is a copy too."""
 
 from __future__ import annotations
 

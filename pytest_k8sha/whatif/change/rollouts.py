@@ -273,32 +273,35 @@ def _possible_creator(rehearsal: Rehearsal, target: Key, obj: Object | None) -> 
 
 
 def _required(state: State, changed: Collection[Key] = ()) -> Iterator[tuple[str, Key, Reference]]:
-    specs = {
-        name: (replicas[0].namespace, replicas[0].pod["spec"])
-        for name, replicas in state.replicas.items()
-    }
-    for key, obj in state.objects.items():
-        spec = value_at(obj, "spec.template.spec") or value_at(
-            obj, "spec.jobTemplate.spec.template.spec"
-        )
-        if (
-            spec
-            and key.group in {"apps", "batch"}
-            and (key.kind not in {"ReplicaSet", "Job"} or key in changed)
-        ):
-            claims = set(map(name_of, value_at(obj, "spec.volumeClaimTemplates") or ()))
-            volumes = [
-                volume for volume in spec.get("volumes") or () if volume["name"] not in claims
-            ]
-            specs[Subject(key)] = key.namespace, {**spec, "volumes": volumes}
-
-    for workload, (namespace, spec) in specs.items():
+    """Yields each workload with each object that a new pod of it refers to."""
+    for workload, (namespace, spec) in _next_specs(state, changed).items():
         for reference in references(spec):
             resource = _RESOURCES.get(reference.kind)
-            if resource:
-                home = "" if reference.kind in CLUSTER_SCOPED else namespace
-                yield (
-                    workload,
-                    Key(resource.partition(".")[2], reference.kind, home, reference.name),
-                    reference,
-                )
+            if not resource:
+                continue
+
+            group = resource.partition(".")[2]
+            home = "" if reference.kind in CLUSTER_SCOPED else namespace
+            yield workload, Key(group, reference.kind, home, reference.name), reference
+
+
+def _next_specs(state: State, changed: Collection[Key]) -> dict[str, tuple[str, Object]]:
+    """Returns the namespace and the pod spec of each workload: its template, or else the spec of one of its pods."""
+    specs = {}
+    for workload, replicas in state.replicas.items():
+        specs[workload] = (replicas[0].namespace, replicas[0].pod["spec"])
+
+    for key, obj in state.objects.items():
+        if key.group not in {"apps", "batch"}:
+            continue
+        if key.kind in {"ReplicaSet", "Job"} and key not in changed:
+            continue
+
+        spec = value_at(obj, "spec.template.spec")
+        spec = spec or value_at(obj, "spec.jobTemplate.spec.template.spec")
+        if spec:
+            # A claim template replaces the volume of the same name.
+            claims = set(map(name_of, value_at(obj, "spec.volumeClaimTemplates") or ()))
+            volumes = [v for v in spec.get("volumes") or () if v["name"] not in claims]
+            specs[Subject(key)] = (key.namespace, {**spec, "volumes": volumes})
+    return specs

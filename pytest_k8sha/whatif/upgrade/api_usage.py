@@ -139,19 +139,22 @@ def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
 
 
 def _stops_matching(rules: Sequence[Object], removal: Removal) -> bool:
+    """Whether admission rules match the removed version of a resource, but not its successor."""
+
     def matches(api_version: str) -> bool:
-        group, _, version = api_version.partition("/")
-        accepted = {
-            "apiGroups": {group, "*"},
-            "apiVersions": {version, "*"},
-            "resources": {removal.plural, "*", "*/*"},
-        }
-        return any(
-            all(values & set(rule.get(key) or ()) for key, values in accepted.items())
-            for rule in rules
-        )
+        return any(_rule_matches(rule, api_version, removal.plural) for rule in rules)
 
     return matches(removal.api_version) and not matches(removal.successor)
+
+
+def _rule_matches(rule: Object, api_version: str, plural: str) -> bool:
+    group, _, version = api_version.partition("/")
+    accepted = {
+        "apiGroups": {group, "*"},
+        "apiVersions": {version, "*"},
+        "resources": {plural, "*", "*/*"},
+    }
+    return all(values.intersection(rule.get(key) or ()) for key, values in accepted.items())
 
 
 def in_requests(

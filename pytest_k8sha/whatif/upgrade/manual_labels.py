@@ -22,34 +22,43 @@ class ManualLabel(NamedTuple):
 
 
 def find(nodes: Iterable[Object]) -> Iterator[ManualLabel]:
-    """Ignores nodes without a pool, which can be upgraded in place."""
+    """Yields the labels that a new node of the same pool may lack. Nodes without a pool can be upgraded in place."""
     pools = defaultdict(list)
     for node in nodes:
-        pool = next(filter(None, map(labels_of(node).get, POOL_LABELS)), "")
+        pool = _pool_of(node)
         if pool:
-            pools[pool].append((node, _set_with_kubectl(node)))
+            pools[pool].append(node)
 
     for pool, members in pools.items():
-        automatic = {
-            label
-            for node, keys in members
-            for label in labels_of(node).items()
-            if label[0] not in keys
-        }
-        common = set.intersection(*(set(labels_of(node).items()) for node, _ in members))
-        common_keys = set.intersection(*(set(labels_of(node)) for node, _ in members))
-        for node, keys in members:
-            for key, value in labels_of(node).items() - automatic:
-                if keys[key]:
-                    doubt = "the template of the pool sets it too" if (key, value) in common else ""
-                    yield ManualLabel(key, name_of(node), pool, doubt)
-                elif key not in common_keys:
-                    yield ManualLabel(
-                        key,
-                        name_of(node),
-                        pool,
-                        "kubectl set another label, which a copy does not show",
-                    )
+        yield from _in_pool(pool, members)
+
+
+def _pool_of(node: Object) -> str:
+    labels = labels_of(node)
+    for key in POOL_LABELS:
+        if labels.get(key):
+            return labels[key]
+    return ""
+
+
+def _in_pool(pool: str, nodes: list[Object]) -> Iterator[ManualLabel]:
+    members = [(node, _set_with_kubectl(node)) for node in nodes]
+
+    # A label that one node got without kubectl comes with the pool.
+    automatic = set()
+    for node, by_kubectl in members:
+        automatic |= {(k, v) for k, v in labels_of(node).items() if k not in by_kubectl}
+
+    common = set.intersection(*(set(labels_of(node).items()) for node in nodes))
+    common_keys = set.intersection(*(set(labels_of(node)) for node in nodes))
+    for node, by_kubectl in members:
+        for key, value in labels_of(node).items() - automatic:
+            if by_kubectl[key]:
+                doubt = "the template of the pool sets it too" if (key, value) in common else ""
+                yield ManualLabel(key, name_of(node), pool, doubt)
+            elif key not in common_keys:
+                doubt = "kubectl set another label, which a copy does not show"
+                yield ManualLabel(key, name_of(node), pool, doubt)
 
 
 def _set_with_kubectl(node: Object) -> dict[str, bool]:

@@ -98,13 +98,17 @@ def fix_selector(planner: Planner, result: Finding) -> Fix | None:
     inventory = planner.inventory
     obj = planner.object(result)
     name = f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
+    by_name = inventory.indexes.by_name
     namesakes = [
-        w
-        for kind in ("Deployment", "StatefulSet")
-        if (w := inventory.indexes.by_name.get(f"{kind} {name}"))
+        by_name[key] for key in (f"Deployment {name}", f"StatefulSet {name}") if key in by_name
     ]
-    if len(namesakes) != 1 or not is_editable(workload := namesakes[0]) or owner_of(obj):
+    if len(namesakes) != 1:
         return None
+
+    [workload] = namesakes
+    if not is_editable(workload) or owner_of(obj):
+        return None
+
     if obj["kind"] != "Service":
         if inventory.wanted(workload) > 1:
             return disruption_budgets.cover(planner, workload)

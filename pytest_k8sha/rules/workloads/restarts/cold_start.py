@@ -50,29 +50,32 @@ class ColdStart:
         services: Sequence[Object],
     ) -> None:
         self._lookup = lookup
+        # Only a webhook that fails closed, and that runs in this cluster, can keep pods from starting.
         self._hooks = [hook for hook in hooks if hook.fails and hook.pods]
         self._pods = [pod for pod in pods if not is_terminated(pod)]
-        self._services = {
-            address: s for s in services if (address := value_at(s, "spec.clusterIP"))
-        }
+
+        self._services: dict[str | None, Object] = {}
+        for service in services:
+            address = value_at(service, "spec.clusterIP")
+            if address:
+                self._services[address] = service
+
         self._members = {hook.place: list(hook.pods) for hook in self._hooks}
+        """The pods of each component."""
         self._refs = {hook.place: hook.ref for hook in self._hooks}
         for pod in self._pods:
-            for ref in [ObjectRef.for_name(DNS)] if _is_dns(pod) else self._plugins(pod):
+            components = [ObjectRef.for_name(DNS)] if _is_dns(pod) else self._plugins(pod)
+            for ref in components:
                 self._refs[str(ref)] = ref
                 self._members.setdefault(str(ref), []).append(pod)
 
     def results(self, namespaces: Collection[str]) -> Iterator[Finding]:
-        """Yield a result for each component in the namespaces, or for all if none is given."""
-        graph: dict[str, dict[str, _Need]] = {}
-        # A volume can add its server as a component.
-        while pending := sorted(self._members.keys() - graph.keys()):
-            graph |= {component: self._common_needs(component) for component in pending}
+        """Yields a result for each component in the namespaces, or for all if none is given."""
+        graph = self._graph()
+        certain = {}
+        for component, needs in graph.items():
+            certain[component] = {name: need for name, need in needs.items() if need.certain}
 
-        certain = {
-            name: {other: n for other, n in needs.items() if n.certain}
-            for name, needs in graph.items()
-        }
         for component in graph:
             ref = self._refs[component]
             namespace = self._members[component][0]["metadata"]["namespace"]
@@ -82,14 +85,26 @@ class ColdStart:
             steps = _cycle(certain, component)
             if steps:
                 yield _failure(ref, steps, namespace)
-            elif steps := _cycle(graph, component):
-                is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
-                doubt = (
-                    "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
-                )
-                yield Finding.inconclusive(ref, f"unless {doubt}, {_describe(steps)}")
-            else:
+                continue
+
+            steps = _cycle(graph, component)
+            if not steps:
                 yield Finding.passed(ref, "it is not part of a dependency cycle")
+                continue
+
+            doubt = "matchConditions exclude the pods"
+            if any(relation == _MAY_MOUNT for relation, _ in steps):
+                doubt = "the driver runs elsewhere"
+            yield Finding.inconclusive(ref, f"unless {doubt}, {_describe(steps)}")
+
+    def _graph(self) -> dict[str, dict[str, _Need]]:
+        """Returns what each component needs in order to start."""
+        graph: dict[str, dict[str, _Need]] = {}
+        # A volume can add its server as a component.
+        while pending := sorted(self._members.keys() - graph.keys()):
+            for component in pending:
+                graph[component] = self._common_needs(component)
+        return graph
 
     @cached_property
     def _drivers(self) -> set[str]:
@@ -101,38 +116,35 @@ class ColdStart:
         }
 
     def _plugins(self, pod: Object) -> list[ObjectRef]:
-        """The CSI drivers that a pod runs. A plugin of the kubelet that names no driver is known by its DaemonSet."""
-        if controller(pod).get("kind") != "DaemonSet":
+        """Returns the CSI drivers that a pod runs. A kubelet plugin that names no driver is known by its DaemonSet."""
+        owner = controller(pod)
+        if owner.get("kind") != "DaemonSet":
             return []
 
-        paths = [
-            value_at(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()
-        ]
-        names = {
-            match[1]
-            for match in map(_PLUGIN_FOLDER.search, paths)
-            if match and match[1] in self._drivers
-        }
-        if not names and any(path.rstrip("/").endswith("/plugins_registry") for path in paths):
+        volumes = pod["spec"].get("volumes") or ()
+        paths = [value_at(volume, "hostPath.path") or "" for volume in volumes]
+        names = set()
+        for path in paths:
+            match = _PLUGIN_FOLDER.search(path)
+            if match and match[1] in self._drivers:
+                names.add(match[1])
+
+        registers_plugin = any(path.rstrip("/").endswith("/plugins_registry") for path in paths)
+        if not names and registers_plugin:
             names = self._drivers.intersection(re.findall(r"[\w.-]+", _settings(pod["spec"])))
             if not names:
-                return [
-                    ObjectRef(
-                        "DaemonSet",
-                        controller(pod)["name"],
-                        pod["metadata"]["namespace"],
-                        "apps/v1",
-                    )
-                ]
+                namespace = pod["metadata"]["namespace"]
+                return [ObjectRef("DaemonSet", owner["name"], namespace, "apps/v1")]
 
         return [ObjectRef("CSIDriver", name, api_version="storage.k8s.io/v1") for name in names]
 
     def _common_needs(self, component: str) -> dict[str, _Need]:
         """One pod that can start is enough, so only the needs of all its controllers count."""
         samples = {controller(pod).get("uid") or id(pod): pod for pod in self._members[component]}
-        # A certain need sorts last.
-        first, *rest = (dict(sorted(self._needs(pod))) for pod in samples.values())
-        return {name: need for name, need in first.items() if all(name in needs for needs in rest)}
+        # A certain need sorts last, and so replaces an uncertain one of the same component.
+        first, *others = [dict(sorted(self._needs(pod))) for pod in samples.values()]
+        common = set(first).intersection(*others)
+        return {name: need for name, need in first.items() if name in common}
 
     def _needs(self, pod: Object) -> Iterator[tuple[str, _Need]]:
         spec = pod["spec"]

@@ -115,20 +115,21 @@ class NextPod:
             "name": workload.name,
             "uid": workload.uid,
             "controller": True,
-            **(owner_of(self.sample) if self.sample else {}),
-            "blockOwnerDeletion": False,
         }
+        if self.sample:
+            owner.update(owner_of(self.sample))
+        owner["blockOwnerDeletion"] = False
+
         metadata = {
             "namespace": self.namespace,
             "generateName": f"{workload.name}-",
             "ownerReferences": [owner],
         }
-        copied = {
-            key: value
-            for key in ("labels", "annotations")
-            if (value := value_at(source, f"metadata.{key}"))
-        }
-        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | copied, "spec": spec}
+        for key in ("labels", "annotations"):
+            values = value_at(source, f"metadata.{key}")
+            if values:
+                metadata[key] = values
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
     def passed(self, observation: str) -> Finding:
         return Finding.passed(self.workload, observation)

@@ -54,24 +54,26 @@ def violations(pod: Object, level: str, minor: int) -> list[str]:
 
     spec = pod["spec"]
     restricted = level != "baseline"
-    parts = {
-        "the pod": [
-            *_pod(pod, minor, restricted=restricted),
-            *_context(spec, spec, minor, restricted=restricted),
-        ]
-    }
+    parts = {}
+    parts["the pod"] = [
+        *_pod(pod, minor, restricted=restricted),
+        *_context(spec, spec, minor, restricted=restricted),
+    ]
     for container in containers(spec):
-        parts[f"container {container['name']}"] = [
+        requirements = [
             *_context(container, spec, minor, restricted=restricted),
             *_baseline_container(container, minor),
-            *(_restricted_container(container, spec, minor) if restricted else ()),
         ]
+        if restricted:
+            requirements += _restricted_container(container, spec, minor)
+        parts[f"container {container['name']}"] = requirements
 
-    unmet = {
-        part: dict.fromkeys(text for text, violated in rules if violated)
-        for part, rules in parts.items()
-    }
-    return [f"{part} needs {', '.join(texts)}" for part, texts in unmet.items() if texts]
+    messages = []
+    for part, requirements in parts.items():
+        unmet = dict.fromkeys(text for text, is_violated in requirements if is_violated)
+        if unmet:
+            messages.append(f"{part} needs {', '.join(unmet)}")
+    return messages
 
 
 def _may_be_root(spec: Object, minor: int) -> bool:
