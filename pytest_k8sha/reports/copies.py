@@ -9,7 +9,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import ReportModel
+    from pytest_k8sha.reports.model import ReportModel, Result
 
 REHEARSALS = ("AVL-WIF-", "AVL-CHG-")
 """The checks that create their own copy of any cluster."""
@@ -21,13 +21,23 @@ def is_twin(facts: Mapping[str, Any]) -> bool:
 
 def notice(model: ReportModel) -> str:
     """Says which results are from a copy. Empty if none is."""
-    results = [r for r in model.results if r.on_copy and r.verdict is not Verdict.NOT_EVALUATED]
-    # The copy may not have started.
-    results = [r for r in results if r.findings or r.verdict is not Verdict.INCONCLUSIVE]
+    results = [result for result in model.results if _is_prediction(result)]
     if not results:
         return ""
 
+    parts = []
     copied = [cluster.name for cluster in model.clusters if cluster.on_copy]
-    checks = sorted({result.name for result in results if result.cluster not in copied})
-    parts = [f"all checks of {listed(copied)}" if copied else "", listed(checks)]
-    return f"Predicted on a copy, not proved on the cluster: {'; '.join(filter(None, parts))}."
+    if copied:
+        parts.append(f"all checks of {listed(copied)}")
+
+    checks = listed(sorted({result.name for result in results if result.cluster not in copied}))
+    if checks:
+        parts.append(checks)
+    return f"Predicted on a copy, not proved on the cluster: {'; '.join(parts)}."
+
+
+def _is_prediction(result: Result) -> bool:
+    if not result.on_copy or result.verdict is Verdict.NOT_EVALUATED:
+        return False
+    # If it is inconclusive without a finding, the copy may not have started.
+    return bool(result.findings) or result.verdict is not Verdict.INCONCLUSIVE

@@ -216,7 +216,7 @@ def identify(check: str, cluster: str, name: str, cause: str) -> str:
     return sha256(json.dumps([check, cluster, name, cause]).encode()).hexdigest()[:12]
 
 
-# many checks name the same objects, and many findings have the same text.
+# Many checks name the same objects, and many findings have the same text.
 @lru_cache(maxsize=16_384)
 def stable(text: str, *, foreign: bool = False) -> str:
     """Replaces random names, and the ports of local clusters, with `VARIES`.

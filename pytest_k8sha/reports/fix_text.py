@@ -106,23 +106,27 @@ def _kustomize_bodies(change: Change) -> list[Any]:
 def unresolved(problem: Problem) -> list[Offender]:
     """Returns the findings that remain after the fix of a problem, which is then partial. A finding of another check
     shows the same cause, and goes away with it, unless the cause has independent parts."""
-    checks = {finding.check for finding in problem.findings if finding.fix}
+    if not problem.fix:
+        return []
+
+    without_fix = [finding for finding in problem.findings if not (finding.fix or finding.accepted)]
     cause = cause_table().causes.get(problem.cause)
-    remaining = (
-        finding
-        for finding in problem.findings
-        if problem.fix and not (finding.fix or finding.accepted)
-    )
-    return [finding for finding in remaining if finding.check in checks or (cause and cause.parts)]
+    if cause and cause.parts:
+        return without_fix
+
+    checks = {finding.check for finding in problem.findings if finding.fix}
+    return [finding for finding in without_fix if finding.check in checks]
 
 
 def warnings(fix: Fix) -> list[str]:
     """Returns the reasons why the commands of a fix must not be run as they are."""
-    redacted = [
-        f"a value in the change to {change.kind} {change.name} was redacted: put in the real value first"
-        for change in fix.changes
-        if MASK in (text := _json([change.name, change.body])) or PLACEHOLDER.search(text)
-    ]
+    redacted = []
+    for change in fix.changes:
+        text = _json([change.name, change.body])
+        if MASK in text or PLACEHOLDER.search(text):
+            redacted.append(
+                f"a value in the change to {change.kind} {change.name} was redacted: put in the real value first"
+            )
     return [*dict.fromkeys(redacted), *ownership_warnings(fix)]
 
 

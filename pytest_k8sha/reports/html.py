@@ -335,12 +335,12 @@ def _anchors(groups: Iterable[Group]) -> dict[str, str]:
 def _bar(totals: Totals, width: int = 1000) -> list[tuple[Verdict, int, int]]:
     """Returns the verdict, start and width of each segment of the results bar. A minimum width keeps each visible."""
     order = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED, Verdict.PASSED)
-    present = [(verdict, totals.counts[verdict]) for verdict in order if totals.counts[verdict]]
+    occurring = [(verdict, totals.counts[verdict]) for verdict in order if totals.counts[verdict]]
     min_width = 14
-    free = width - min_width * len(present)
+    free = width - min_width * len(occurring)
     segments = []
     at = 0
-    for verdict, count in present:
+    for verdict, count in occurring:
         size = min_width + free * count // totals.total
         segments.append((verdict, at, size))
         at += size

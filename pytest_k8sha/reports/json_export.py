@@ -35,9 +35,18 @@ def as_json(
 
     Includes the changes since ``earlier`` and the findings that ``exceptions`` accept, if given.
     """
-    comparison = _comparison(model, earlier)
+    data = _overview(model)
+    data |= problems_as_json(problems(model), model)
+    data["worst"] = [asdict(row) for row in worst(model, 20)]
+    data["availability"] = _availability(model)
+    data["comparison"] = _comparison(model, earlier)
+    data["exceptions"] = _exceptions(exceptions) if exceptions else None
+    data |= _recorded(model)
+    return data
+
+
+def _overview(model: ReportModel) -> dict[str, Any]:
     summary = headline(model)
-    dependencies = {cluster: graph.as_dict() for cluster, graph in model.dependencies.items()}
     return {
         "headline": {"verdict": str(summary.tone), "text": summary.text, "more": summary.more},
         "totals": _totals(model.totals),
@@ -47,13 +56,14 @@ def as_json(
         "interrupted": model.interrupted,
         "verified": model.verified,
         "clusters": [_cluster(cluster) for cluster in model.clusters],
-        **problems_as_json(problems(model), model),
-        "worst": [asdict(row) for row in worst(model, 20)],
-        "availability": _availability(model),
-        "comparison": comparison,
-        "exceptions": _exceptions(exceptions) if exceptions else None,
+    }
+
+
+def _recorded(model: ReportModel) -> dict[str, Any]:
+    """Returns the content of the records, as opposed to what a report derives from it."""
+    return {
         "results": [_result(result) for result in model.results],
-        "dependencies": dependencies,
+        "dependencies": {name: graph.as_dict() for name, graph in model.dependencies.items()},
         "teardowns": [asdict(item) for item in model.teardowns],
         "notes": model.notes,
         "runs": [_run(run) for run in model.runs],

@@ -43,9 +43,10 @@ def plural(count: int, singular: str, many: str = "") -> str:
 
 def listed(names: Sequence[str], limit: int = 4) -> str:
     """Joins names as ``a``, ``a and b`` or ``a, b and c``. Beyond ``limit``, the rest are counted."""
-    shown = (
-        [*names] if len(names) <= limit else [*names[: limit - 1], f"{len(names) - limit + 1} more"]
-    )
+    shown = list(names)
+    if len(names) > limit:
+        shown = [*names[: limit - 1], f"{len(names) - limit + 1} more"]
+
     if len(shown) <= 1:
         return "".join(shown)
     return f"{', '.join(shown[:-1])} and {shown[-1]}"
@@ -60,8 +61,11 @@ def judged(totals: Totals, further: int = 0) -> str:
         return "nothing checked"
 
     share = f"{totals.judged:,}" if totals.judged == total else f"{totals.judged:,} of {total:,}"
+    if not totals.failed:
+        return f"{share} checked, all passed"
+
     accepted = f", {totals.accepted:,} of them accepted" if totals.accepted else ""
-    return f"{share} checked, {f'{totals.failed:,} failed{accepted}' if totals.failed else 'all passed'}"
+    return f"{share} checked, {totals.failed:,} failed{accepted}"
 
 
 def rate(totals: Totals) -> str:
@@ -94,15 +98,14 @@ def headline(model: ReportModel) -> Headline:
     evaluated = [result for result in model.results if result.verdict is not Verdict.NOT_EVALUATED]
     copied = [result for result in evaluated if result.on_copy]
     if all(f"a copy of {result.cluster}" in summary.text for result in copied):
-        return summary
+        return summary  # it mentions each copy already
 
-    return replace(
-        summary,
-        text=f"{summary.text} ({'' if len(copied) == len(evaluated) else 'partly '}on a copy)",
-    )
+    note = "on a copy" if len(copied) == len(evaluated) else "partly on a copy"
+    return replace(summary, text=f"{summary.text} ({note})")
 
 
 def _headline(model: ReportModel) -> Headline:
+    """Returns the sentence for the worst thing that is true of the run."""
     totals = model.totals
     if totals.failed > totals.accepted:
         return Headline(Verdict.FAILED, _failed(model))
@@ -111,47 +114,37 @@ def _headline(model: ReportModel) -> Headline:
     if model.missing:
         return _missing(model)
     if not totals.total:
-        return Headline(
-            Verdict.INCONCLUSIVE,
-            "Nothing was checked",
-            "No result was recorded, so nothing is proved.",
-        )
+        details = "No result was recorded, so nothing is proved."
+        return Headline(Verdict.INCONCLUSIVE, "Nothing was checked", details)
 
     count = Counter(group.verdict for group in model.groups)
     passed = f"{plural(count[Verdict.PASSED], 'check')} passed"
     if totals.inconclusive:
+        text = f"Nothing failed, but {plural(count[Verdict.INCONCLUSIVE], 'check')} had no verdict"
         details = f"{passed}. An inconclusive result proves nothing: see the reasons."
-        open_ = f"{plural(count[Verdict.INCONCLUSIVE], 'check')} had no verdict"
-        return Headline(Verdict.INCONCLUSIVE, f"Nothing failed, but {open_}", details)
+        return Headline(Verdict.INCONCLUSIVE, text, details)
     if model.crashed or model.interrupted:
         return Headline(Verdict.INCONCLUSIVE, f"The run did not finish; {passed} until then")
     if totals.accepted:
-        count_accepted = plural(len(model.failures), "failed check")
-        return Headline(
-            Verdict.NOT_EVALUATED, f"Every finding is accepted: {count_accepted}, {passed}"
-        )
-
+        failed = plural(len(model.failures), "failed check")
+        return Headline(Verdict.NOT_EVALUATED, f"Every finding is accepted: {failed}, {passed}")
     if not totals.passed:
-        return Headline(
-            Verdict.NOT_EVALUATED,
-            "No check applied",
-            "Every check was skipped, so nothing is proved.",
-        )
+        details = "Every check was skipped, so nothing is proved."
+        return Headline(Verdict.NOT_EVALUATED, "No check applied", details)
 
     if totals.not_evaluated:
         details = " ".join(filter(None, [unjudged_critical(model), _unexplained(model)]))
         return Headline(Verdict.PASSED, judged(totals), details)
+    return Headline(Verdict.PASSED, _all_passed(model, count[Verdict.PASSED]), _unexplained(model))
+
+
+def _all_passed(model: ReportModel, count: int) -> str:
+    text = "The one check passed" if count == 1 else f"All {plural(count, 'check')} passed"
+    if not any(cluster.name for cluster in model.clusters):
+        return text
 
     names = [_called(cluster) for cluster in model.clusters if cluster.totals.passed]
-    where = (
-        f" on {_clusters(names, model)}" if any(cluster.name for cluster in model.clusters) else ""
-    )
-    every = (
-        "The one check"
-        if count[Verdict.PASSED] == 1
-        else f"All {plural(count[Verdict.PASSED], 'check')}"
-    )
-    return Headline(Verdict.PASSED, f"{every} passed{where}", _unexplained(model))
+    return f"{text} on {_clusters(names, model)}"
 
 
 def unjudged_critical(model: ReportModel) -> str:
@@ -187,26 +180,24 @@ def _unexplained(model: ReportModel) -> str:
 
 
 def _failed(model: ReportModel) -> str:
-    names = [
-        _called(cluster)
-        for cluster in model.clusters
-        if cluster.totals.failed > cluster.totals.accepted
-    ]
-    passed_clusters = [
+    """Returns a sentence such as ``3 checks failed on east, 1 of them critical; west passed``."""
+    failing = [_called(c) for c in model.clusters if c.totals.failed > c.totals.accepted]
+    count = len(model.open_failures)
+    text = f"{plural(count, 'check')} failed on {_clusters(failing, model)}"
+
+    critical = sum(group.severity == "critical" for group in model.open_failures)
+    if critical == count == 1:
+        text += ", and it is critical"
+    elif critical:
+        share = "all" if critical == count else f"{critical:,}"
+        text += f", {share} of them critical"
+
+    passing = [
         _called(c) for c in model.clusters if c.name and 0 < c.totals.passed == c.totals.rated
     ]
-    count = len(model.open_failures)
-    critical = sum(1 for group in model.open_failures if group.severity == "critical")
-    worst = ""
-    if critical:
-        all_of_them = "and it is critical" if count == 1 else "all of them critical"
-        worst = f", {all_of_them if critical == count else f'{critical:,} of them critical'}"
-
-    text = f"{plural(count, 'check')} failed on {_clusters(names, model)}{worst}"
-    if not passed_clusters:
-        return text
-
-    return f"{text}; {_clusters(passed_clusters, model)} passed"
+    if passing:
+        text += f"; {_clusters(passing, model)} passed"
+    return text
 
 
 def _called(cluster: ClusterView) -> str:
@@ -225,16 +216,15 @@ def _clusters(names: Sequence[str], model: ReportModel) -> str:
 
 
 def advice(cluster: ClusterView) -> str:
-    """Returns the recommended action for the pass rate (scope H12: below 80%, below 95%, or higher).
+    """Returns the recommended action for the pass rate: below 80%, below 95%, or higher.
 
     A critical failure outweighs a good rate. The text mentions it if inconclusive results lower the rate.
     """
     totals = cluster.totals
-    failed = cluster.failed_by_severity
     if totals.accepted and totals.accepted == totals.failed and not totals.inconclusive:
         return "Only accepted findings are left. Fix them before their exceptions expire."
 
-    critical = failed.get("critical", 0)
+    critical = cluster.failed_by_severity.get("critical", 0)
     repair = f"Repair the {plural(critical, 'critical failure')} first" if critical else ""
     match totals.band:
         case "none":
@@ -244,16 +234,20 @@ def advice(cluster: ClusterView) -> str:
         case "middle":
             return f"{repair or 'Plan the repair of what failed'}; the set-up holds in most places, not in all."
         case _:
-            if totals.failed == 0 and totals.inconclusive == 0:
-                if totals.not_evaluated:
-                    rest = f"{plural(totals.not_evaluated, 'check')} {'was' if totals.not_evaluated == 1 else 'were'}"
-                    return f"Nothing to repair in what was checked; {rest} not evaluated. Find out why."
-                return "Nothing to repair. Keep it that way: run the checks on a schedule."
-            if totals.failed == 0:
-                return "Nothing failed. Find out why some checks were inconclusive."
-            if repair:
-                return f"{repair}: the high pass rate does not mean that the cluster is safe."
-            return "Repair the few that failed."
+            return _advice_for_high_rate(totals, repair)
+
+
+def _advice_for_high_rate(totals: Totals, repair: str) -> str:
+    if totals.failed and repair:
+        return f"{repair}: the high pass rate does not mean that the cluster is safe."
+    if totals.failed:
+        return "Repair the few that failed."
+    if totals.inconclusive:
+        return "Nothing failed. Find out why some checks were inconclusive."
+    if totals.not_evaluated:
+        rest = plural(totals.not_evaluated, "check was", "checks were")
+        return f"Nothing to repair in what was checked; {rest} not evaluated. Find out why."
+    return "Nothing to repair. Keep it that way: run the checks on a schedule."
 
 
 def first_seen(result: Result) -> tuple[str, str]:

@@ -143,7 +143,7 @@ def is_scaled_to_zero(finding: Finding) -> bool:
 
 
 def is_about_zone(finding: Finding) -> bool:
-    """Whether a finding of the trial that stops a zone or a node is about a zone."""
+    """Whether a finding of the experiment that stops a zone or a node is about a zone."""
     return finding.code == "single-zone" or _ZONE.search(finding.seen) is not None
 
 
@@ -160,6 +160,11 @@ def names_unknown_requirement(reason: str) -> bool:
     return "it is unknown whether this cluster has it" in reason
 
 
+def is_refused_folder(reason: str) -> bool:
+    """Whether the linter skipped a folder because a program refused it, in a release without LNT-121."""
+    return reason.startswith(("helm failed;", "kustomize failed;", "kubectl failed;"))
+
+
 def has_reason_from_findings(reason: str, findings: Iterable[Finding]) -> bool:
     """Whether the reason of a result comes from its findings, and not from an error."""
     if reason.startswith("every subject was skipped"):
@@ -174,7 +179,11 @@ def has_reason_from_findings(reason: str, findings: Iterable[Finding]) -> bool:
 
 def namespace_in(name: str) -> str:
     """Returns the namespace of the object or the service account in a finding's name. Empty if it has none."""
-    return next((match[1] for pattern in _NAMESPACES if (match := pattern.search(name))), "")
+    for pattern in _NAMESPACES:
+        match = pattern.search(name)
+        if match:
+            return match[1]
+    return ""
 
 
 def leading_namespace(name: str) -> str:
@@ -277,14 +286,14 @@ def _has_values(match: re.Match[str], values: str, subject_end: int) -> bool:
     for number, value in zip(groups, values.split(":", len(groups) - 1), strict=False):
         stored = _WORDS.findall(match[number])
         current = _WORDS.findall(value)
-        patterns = stored if match.end(number) <= subject_end else []
         if number == match.re.groupindex.get("exact") and stored != current:
             return False
-        if not all(
-            term in stored or any(fnmatchcase(term, pattern) for pattern in patterns)
-            for term in current
-        ):
-            return False
+
+        is_in_subject = match.end(number) <= subject_end
+        patterns = stored if is_in_subject else []
+        for term in current:
+            if term not in stored and not any(fnmatchcase(term, pattern) for pattern in patterns):
+                return False
     return True
 
 

@@ -102,11 +102,12 @@ class Measure:
 
 
 def _measures(items: dict[str, Any]) -> tuple[Measure, ...]:
-    values = {
-        name: item if isinstance(item, dict) else {"value": item}
-        for name, item in dict.items(items)
-    }
-    return tuple(read(Measure, {**item, "name": name}) for name, item in values.items())
+    """Reads the measures of a result by name. A bare value stands for a measure without a unit."""
+    measures = []
+    for name, item in dict.items(items):  # raises `TypeError` for any other type, as a reader must
+        data = item if isinstance(item, dict) else {"value": item}
+        measures.append(read(Measure, {**data, "name": name}))
+    return tuple(measures)
 
 
 @dataclass(frozen=True)

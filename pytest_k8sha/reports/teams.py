@@ -165,32 +165,33 @@ def comparable(earlier: ReportModel, now: ReportModel) -> ReportModel:
         return earlier
 
     recorded = _owners(earlier)
-    owners = recorded | {
-        name: of_cluster for name, of_cluster in now.owners.items() if of_cluster.teams
-    }
-    current = {
-        (r.cluster, f.name or f.subject): f.team for r in now.results for f in r.findings if f.team
-    }
+    known_today = {name: of_cluster for name, of_cluster in now.owners.items() if of_cluster.teams}
+    owners = recorded | known_today
 
-    def reassigned(result: Result) -> Result:
-        before = recorded.get(result.cluster, recorded[""])
-        findings = list(result.findings)
-        for index, finding in enumerate(findings):
-            if finding.verdict is Verdict.FAILED:
-                inherited = finding.team == before.team_of(namespace_of(finding))
-                team = current.get(
-                    (result.cluster, finding.name or finding.subject),
-                    "" if inherited else finding.team,
-                )
-                findings[index] = replace(finding, team=team)
+    teams_today = {}
+    for result in now.results:
+        for finding in result.findings:
+            if finding.team:
+                teams_today[result.cluster, finding.name or finding.subject] = finding.team
 
-        assigned = owners.get(result.cluster, owners[""]).assign(tuple(findings), result.suite)
-        return replace(result, findings=assigned)
+    def with_team_of_today(finding: Finding, cluster: str) -> Finding:
+        if finding.verdict is not Verdict.FAILED:
+            return finding
 
-    return narrow(
-        replace(earlier, results=list(map(reassigned, earlier.results)), owners=owners),
-        now.selection,
-    )
+        team = teams_today.get((cluster, finding.name or finding.subject))
+        if team:
+            return replace(finding, team=team)
+
+        # A team that only came from the namespace is cleared, so that `assign` gives it today's owner.
+        inherited = recorded.get(cluster, recorded[""]).team_of(namespace_of(finding))
+        return replace(finding, team="") if finding.team == inherited else finding
+
+    results = []
+    for result in earlier.results:
+        findings = tuple(with_team_of_today(finding, result.cluster) for finding in result.findings)
+        assigned = owners.get(result.cluster, owners[""]).assign(findings, result.suite)
+        results.append(replace(result, findings=assigned))
+    return narrow(replace(earlier, results=results, owners=owners), now.selection)
 
 
 def may_hide(model: ReportModel, check: str, cluster: str, subject: str) -> bool:

@@ -159,6 +159,9 @@ def interval(value: Pair, unit: str) -> str:
 
 
 def _short(value: float) -> str:
+    """Formats a number with fewer decimals the larger it is, and without trailing zeros."""
     if not value or abs(value) >= 100:
         return f"{value:.0f}"
-    return f"{value:.{2 if abs(value) >= 1 else 3}f}".rstrip("0").rstrip(".")
+
+    decimals = 2 if abs(value) >= 1 else 3
+    return f"{value:.{decimals}f}".rstrip("0").rstrip(".")

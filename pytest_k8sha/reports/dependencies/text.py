@@ -18,24 +18,25 @@ POSSIBLE = "A declared dependency only makes an outage possible."
 def depend_on(dependents: Sequence[str], pronoun: str = "it", limit: int = 2) -> str:
     """Such as ``payments/api and the route shop.example.com depend on it``. ``limit`` workloads are named."""
     routes = [f"the {name}" for name in dependents if name.startswith("route ")]
-    names = [
-        *[name.partition(" ")[2] for name in dependents if not name.startswith("route ")][:limit],
-        *routes[:1],
-    ]
+    workloads = [name.partition(" ")[2] for name in dependents if not name.startswith("route ")]
+    names = workloads[:limit] + routes[:1]
+
     rest = len(dependents) - len(names)
     if rest:
-        names.append(f"{'at least ' * (len(dependents) >= MAX_DEPENDENTS)}{rest:,} more")
+        is_capped = len(dependents) >= MAX_DEPENDENTS
+        names.append(f"at least {rest:,} more" if is_capped else f"{rest:,} more")
 
-    return f"{listed(names, len(names))} {'depend' if dependents[1:] else 'depends'} on {pronoun}"
+    verb = "depend" if len(dependents) > 1 else "depends"
+    return f"{listed(names, len(names))} {verb} on {pronoun}"
 
 
 def label(edges: Iterable[Edge]) -> str:
     """Says how the edges of one call are known, and whether the call is needed."""
-    return "; ".join(
-        dict.fromkeys(
-            " ".join(filter(None, [e.source, e.detail, e.need and f"({e.need})"])) for e in edges
-        )
-    )
+    texts = []
+    for edge in edges:
+        need = f"({edge.need})" if edge.need else ""
+        texts.append(" ".join(filter(None, [edge.source, edge.detail, need])))
+    return "; ".join(dict.fromkeys(texts))
 
 
 def as_dot(maps: Mapping[str, DependencyMap]) -> str:

@@ -156,6 +156,7 @@ class Pseudonyms:
 
 
 def _fields(key: str, value: Any) -> Iterator[tuple[str, str]]:
+    """Yields each string with its key."""
     if isinstance(value, str):
         yield key, value
     elif isinstance(value, list):

@@ -55,7 +55,7 @@ class Ref(NamedTuple):
 
 @dataclass(frozen=True)
 class Evidence:
-    """A trial or a drill that passed or failed for one workload."""
+    """An experiment or a drill that passed or failed for one workload."""
 
     fault: str
     passed: bool

@@ -175,4 +175,5 @@ class _Subjects:
         )
 
     def probed(self, workload: Ref) -> bool:
+        """Whether requests to one of the workload's Services were measured."""
         return any(workload in self.owners(service, certain=False) for service in self._services)

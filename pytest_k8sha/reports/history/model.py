@@ -131,10 +131,12 @@ class History:
 
     @property
     def nights(self) -> list[Point]:
+        """The nights with data."""
         return [point for point in self.points if point.counts is not None]
 
     @property
     def gaps(self) -> int:
+        """The number of nights without data."""
         return sum(point.days for point in self.points if point.counts is None)
 
     @property
@@ -147,6 +149,7 @@ class History:
 
     @property
     def new(self) -> list[Case]:
+        """The open problems that appeared recently."""
         recent = self.recent
         return [case for case in self.open if case.new and recent and case.since > recent]
 

@@ -26,6 +26,8 @@ _ARCHIVE = "earlier"
 
 @dataclass
 class NightFiles:
+    """The records of one night or run."""
+
     name: str
     started: datetime
     paths: list[Path]
@@ -65,18 +67,21 @@ class Sources:
         """Adds a record, or the ``record*.jsonl`` at any depth below a folder. Raises `UsageError` if there is none."""
         paths = [path] if path.is_file() else sorted(path.rglob("record*.jsonl"))
         if not paths:
-            problem = (
-                "the folder has no record*.jsonl"
-                if path.is_dir()
-                else "there is no such file or folder"
-            )
+            problem = "there is no such file or folder"
+            if path.is_dir():
+                problem = "the folder has no record*.jsonl"
             remedy = "name the --records of `k8sha nightly`, or a folder with the records of runs or drills"
             raise UsageError(problem, value=str(path), remedy=remedy)
 
+        records = []
+        for file in paths:
+            started = self._admit(file, str(file))
+            if started:
+                records.append((started, file))
+
+        # Records in one folder that started at about the same time are one night.
         latest: dict[Path, NightFiles] = {}
-        for started, file in sorted(
-            (time, file) for file in paths if (time := self._admit(file, str(file)))
-        ):
+        for started, file in sorted(records):
             night = latest.get(file.parent)
             if night and started - night.started < SAME_NIGHT and file.parent.name != _ARCHIVE:
                 night.paths.append(file)

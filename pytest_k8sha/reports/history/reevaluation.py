@@ -132,6 +132,7 @@ class Reevaluation:
         return ""
 
     def passed(self, finding: Offender) -> bool:
+        """Whether the record lists the subject of an earlier finding as passed."""
         key = finding.check, finding.cluster
         if key not in self._passed:
             findings = (
@@ -143,6 +144,7 @@ class Reevaluation:
         return stable(finding.subject) in self._passed[key]
 
     def deleted(self, finding: Offender) -> bool:
+        """Whether the finding concerns a workload that no longer exists."""
         workload, workloads = self._workload(finding)
         is_absent = bool(workload) and workloads.complete and workload not in workloads.mentioned
         return is_absent and not self.passed(finding)

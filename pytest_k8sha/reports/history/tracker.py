@@ -388,16 +388,19 @@ def _hidden(case: Case, finding: OpenFinding, tonight: _Tonight, *, confirmed: b
     """Returns the title of the problem that took the place of a finding: one of the same check and object, or the root
     cause. Empty if there is none."""
     offender = finding.offender
+    for other in tonight.appeared.get((offender.cluster, _object(offender)), ()):
+        is_same_subject = (other.check, other.name) == (offender.check, offender.name)
+        is_root_cause = other.code == _ROOT_CAUSE and offender.check.startswith("AVL-")
+        if is_same_subject or is_root_cause:
+            finding.hidden_by |= {other.id}
+
     passed = tonight.evaluation.passed(offender)
-    finding.hidden_by |= {
-        other.id
-        for other in tonight.appeared.get((offender.cluster, _object(offender)), ())
-        if (other.check, other.name) == (offender.check, offender.name)
-        or (other.code == _ROOT_CAUSE and offender.check.startswith("AVL-"))
-    }
     for id_ in sorted(finding.hidden_by):
-        other, problem = tonight.findings.get((case.uid, id_), (None, None))
-        if other is None or problem is None or (confirmed and problem.id == case.id):
+        if (case.uid, id_) not in tonight.findings:
+            continue
+
+        other, problem = tonight.findings[case.uid, id_]
+        if confirmed and problem.id == case.id:
             continue
         if not passed or (other.check, other.subject) == (offender.check, offender.subject):
             return problem.title

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.reports import narrowing
+from pytest_k8sha.reports import legacy_findings, narrowing
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.engine.finding import without_indexes
 
@@ -20,9 +20,6 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result
-
-_EARLIER_FAILURE = re.compile(r"(helm|kustomize|kubectl) failed;")
-"""How releases without LNT-121 stored that a program had refused a folder."""
 
 
 @dataclass(frozen=True)
@@ -79,14 +76,18 @@ class Baseline:
 
     def mark_new(self, result: Result) -> None:
         """Marks each finding of a classified result as new or not."""
-        refusals = result.renderings.refused.items()
-        unchanged = {
-            finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed
-        }
-        findings = compared(result.findings, self.entries)
-        result.findings = [
-            replace(f, new=f.expired) if f.position in unchanged else f for f in findings
-        ]
+        # The earlier release had no finding for a folder that its program refused, but the refusal is not new.
+        refused_before = set()
+        for name, finding in result.renderings.refused.items():
+            if name.partition(" (")[0] in self.failed:
+                refused_before.add(finding.position)
+
+        marked = []
+        for finding in compared(result.findings, self.entries):
+            if finding.position in refused_before:
+                finding = replace(finding, new=finding.expired)
+            marked.append(finding)
+        result.findings = marked
 
 
 def read(path: Path) -> list[Entry]:
@@ -103,7 +104,7 @@ def load(path: Path) -> Baseline:
         failed = {
             os.path.relpath(e["path"])
             for e in data.get("skipped", ())
-            if _EARLIER_FAILURE.match(e["reason"])
+            if legacy_findings.is_refused_folder(e["reason"])
         }
         return Baseline(entries, {*data.get("renderable", ())}, failed)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
@@ -121,12 +122,7 @@ def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list
     for exact in (True, False):
         for position, entry in list(new.items()):
             candidates = unused.get((entry.rule, entry.name), [])
-            fitting = (
-                old
-                for old in candidates
-                if not exact or replace(old, gravity=entry.gravity) == entry
-            )
-            earlier = next((old for old in fitting if old.covers(entry)), None)
+            earlier = _first_covering(entry, candidates, exact=exact)
             if earlier:
                 candidates.remove(earlier)
                 del new[position]
@@ -135,3 +131,13 @@ def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list
         replace(finding, new=position in new or finding.expired)
         for position, finding in enumerate(findings)
     ]
+
+
+def _first_covering(entry: Entry, candidates: list[Entry], *, exact: bool) -> Entry | None:
+    """With ``exact``, the earlier entry may differ only in its gravity."""
+    for old in candidates:
+        if exact and replace(old, gravity=entry.gravity) != entry:
+            continue
+        if old.covers(entry):
+            return old
+    return None

@@ -7,6 +7,7 @@ from base64 import b64encode
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
@@ -108,32 +109,30 @@ def _samples(
 def _team_samples(
     outcome: Outcome, cluster: str, unresolved: list[Offender]
 ) -> Iterator[tuple[str, dict[str, str], float]]:
+    """Yields the numbers of open and of new problems, by team and severity."""
     model = outcome.models[cluster]
     changes = outcome.changes[cluster]
-    ids = changes.baseline.problem_ids
-    labels = {
-        ids.get(offender.id, offender.id): (offender.team or UNKNOWN, offender.severity)
-        for offender in sorted(unresolved, key=lambda offender: severity_rank(offender.severity))
-    }
+    problem_of = changes.baseline.problem_ids
+
+    # A problem that was not checked again gets the labels of its most severe finding.
+    labels = {}
+    for offender in sorted(unresolved, key=lambda offender: severity_rank(offender.severity)):
+        problem_id = problem_of.get(offender.id, offender.id)
+        labels[problem_id] = offender.team or UNKNOWN, offender.severity
     open_ids = set(labels)
-    labels |= {
-        problem.id: (problem.team or UNKNOWN, problem.severity) for problem in problems(model)
-    }
-    new_ids = {ids.get(offender.id, offender.id) for offender in changes.new}
-    earlier = (offender.team or UNKNOWN for offender in changes.resolved)
-    teams = sorted({*team_names(model), *earlier, *(team for team, _ in labels.values())})
-    for name, counted in (
-        ("k8sha_open_problems", open_ids),
-        ("k8sha_new_problems", new_ids & open_ids),
-    ):
-        counts = Counter(labels[id_] for id_ in counted)
-        for team in teams:
-            for severity in SEVERITIES:
-                yield (
-                    name,
-                    {"team": team, "severity": severity or "unrated"},
-                    counts[team, severity],
-                )
+    new_ids = {problem_of.get(offender.id, offender.id) for offender in changes.new} & open_ids
+    for problem in problems(model):
+        labels[problem.id] = problem.team or UNKNOWN, problem.severity
+
+    teams = set(team_names(model))
+    teams.update(team for team, _ in labels.values())
+    # A team whose last problem is gone needs a zero, so that its alert resolves.
+    teams.update(offender.team or UNKNOWN for offender in changes.resolved)
+
+    for name, ids in (("k8sha_open_problems", open_ids), ("k8sha_new_problems", new_ids)):
+        counts = Counter(labels[id_] for id_ in ids)
+        for team, severity in product(sorted(teams), SEVERITIES):
+            yield name, {"team": team, "severity": severity or "unrated"}, counts[team, severity]
 
 
 def _escaped(text: str) -> str:

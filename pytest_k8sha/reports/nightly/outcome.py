@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -33,6 +33,14 @@ def team_folder(team: str) -> str:
     return re.sub(r"[^A-Za-z0-9._-]|^\.", lambda match: f"~{ord(match[0]):x}~", team)
 
 
+def _exposes(access: Offender, warning: Offender) -> bool:
+    if access.cluster != warning.cluster:
+        return False
+    return exposure.exposes(
+        access.name, access.code, access.related, warning.namespace, warning.code
+    )
+
+
 @dataclass
 class Outcome:
     """``model`` has all clusters; ``models`` and ``changes`` are by cluster."""
@@ -59,29 +67,31 @@ class Outcome:
         accepted: tuple[Path, list[Rule]] | None,
         selection: Selection | None = None,
     ) -> Outcome:
-        """Raises `UsageError` if all clusters were checked and none has a selected team or namespace."""
+        """Reads the records of each cluster, filters them, applies the exceptions, and compares with the baseline.
+
+        Raises `UsageError` if all clusters were checked and none has a selected team or namespace.
+        """
         models = {cluster: reports.load(paths) for cluster, paths in records.items()}
         merged = reports.load(path for paths in records.values() for path in paths)
         if selection:
-            checked = not threshold.unproved(merged)
-            merged = (
-                select(merged, selection.teams, selection.namespaces)
-                if checked
-                else narrow(merged, selection)
-            )
+            if threshold.unproved(merged):  # the team may be on a cluster that was not checked
+                merged = narrow(merged, selection)
+            else:
+                merged = select(merged, selection.teams, selection.namespaces)
             models = {cluster: narrow(model, merged.selection) for cluster, model in models.items()}
 
         applied = None
+        rules: list[Rule] = []
         if accepted:
-            applied = apply(merged, accepted[1], str(accepted[0]))
+            path, rules = accepted
+            applied = apply(merged, rules, str(path))
             for model in models.values():
-                apply(model, accepted[1])
+                apply(model, rules)
 
-        by_cluster = {
-            name: changes(model, night.baseline.of(name), night.name)
-            for name, model in models.items()
-        }
-        return cls(night, merged, models, by_cluster, applied, accepted[1] if accepted else [])
+        by_cluster = {}
+        for name, model in models.items():
+            by_cluster[name] = changes(model, night.baseline.of(name), night.name)
+        return cls(night, merged, models, by_cluster, applied, rules)
 
     @cached_property
     def teams(self) -> list[str]:
@@ -97,35 +107,32 @@ class Outcome:
 
     def new_of(self, team: str = "") -> list[tuple[str, Offender]]:
         """Returns all new findings, or those of a team. These include what a new finding of others exposes."""
-        new = [
-            (cluster, offender)
-            for cluster, offender in self.new
-            if not team or offender.team == team
-        ]
-        access = [
-            offender
-            for _, offender in self.new
-            if offender.check == exposure.CHECK and offender.team != team
-        ]
-        for warning in offenders(self.of_team(team)[0]) if team and access else ():
-            local = (other for other in access if other.cluster == warning.cluster)
-            exposed = (
-                exposure.exposes(o.name, o.code, o.related, warning.namespace, warning.code)
-                for o in local
-            )
-            if not warning.accepted and any(exposed):
-                new.append((warning.cluster, warning))
-        return new
+        if not team:
+            return list(self.new)
+
+        own = [(cluster, offender) for cluster, offender in self.new if offender.team == team]
+        return own + [(warning.cluster, warning) for warning in self._new_exposures(team)]
+
+    def _new_exposures(self, team: str) -> Iterator[Offender]:
+        """Yields the findings of a team's report that follow from new access of other teams."""
+        access = [o for _, o in self.new if o.check == exposure.CHECK and o.team != team]
+        if not access:
+            return
+
+        model, _ = self.of_team(team)
+        for warning in offenders(model):
+            if not warning.accepted and any(_exposes(other, warning) for other in access):
+                yield warning
 
     def new_problems(self, team: str = "") -> list[Problem]:
         """Returns the problems that have a new finding, most urgent first: those of one team, or all."""
         ids = {offender.id for _, offender in self.new_of(team)}
-        candidates = problems(self.of_team(team)[0] if team else self.model)
-        return [
-            problem
-            for problem in candidates
-            if any(finding.id in ids for finding in problem.findings)
-        ]
+        model = self.of_team(team)[0] if team else self.model
+
+        def is_new(problem: Problem) -> bool:
+            return any(finding.id in ids for finding in problem.findings)
+
+        return [problem for problem in problems(model) if is_new(problem)]
 
     @property
     def noteworthy(self) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import re
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from importlib import import_module
@@ -148,10 +148,12 @@ class CauseTable:
                 self._add_row(row, self.causes[cause.name], len(self.causes[cause.name].checks))
 
     def _add(self, tables: Mapping[str, Any], heading: str, errors: Sequence[str] = ()) -> None:
+        """Adds all causes, or raises `UsageError` with all errors."""
         causes, errors = _validate(tables, errors)
-        claimed_rows = {
-            f"{check} {code}".strip() for check, codes in self.rows.items() for code in codes
-        }
+        claimed_rows: set[str] = set()
+        for check, codes in self.rows.items():
+            claimed_rows.update(f"{check} {code}".strip() for code in codes)
+
         for cause in causes.values():
             if cause.name in self.causes:
                 errors.append(f"{cause.name}: there is already a cause of this name")
@@ -161,20 +163,7 @@ class CauseTable:
                     errors.append(f"{cause.name}.checks: {row} already has a cause")
                 claimed_rows.add(row)
 
-            unknown = [
-                name for name in cause.absorbs if name not in tables and name not in self.causes
-            ]
-            errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
-            symptoms = (
-                *cause.only_if,
-                *cause.only_if_marked,
-                *cause.only_if_code,
-                *cause.title_with,
-            )
-            unabsorbed = [
-                name for name in symptoms if name not in (*cause.absorbs, *cause.variants)
-            ]
-            errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
+            errors += self._symptom_errors(cause, tables)
 
         if errors:
             raise UsageError(f"{heading}: {'; '.join(errors)}", remedy=_REMEDY)
@@ -183,6 +172,16 @@ class CauseTable:
         for cause in causes.values():
             for position, row in enumerate(cause.checks):
                 self._add_row(row, cause, position)
+
+    def _symptom_errors(self, cause: Cause, tables: Mapping[str, Any]) -> Iterator[str]:
+        """A cause may absorb only causes that exist, and have conditions and titles only for those that it absorbs."""
+        for name in cause.absorbs:
+            if name not in tables and name not in self.causes:
+                yield f"{cause.name}.absorbs: there is no cause {name}"
+
+        for name in (*cause.only_if, *cause.only_if_marked, *cause.only_if_code, *cause.title_with):
+            if name not in cause.absorbs and name not in cause.variants:
+                yield f"{cause.name}: {name} is not in absorbs"
 
     def _add_row(self, row: str, cause: Cause, position: int) -> None:
         check, _, code = row.partition(" ")

@@ -46,7 +46,7 @@ def _names(refs: Sequence[ObjectRef]) -> list[str]:
     """Names a kind that several objects share only once."""
     kinds = {ref.kind for ref in refs}
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
-        # first, so no kind precedes them.
+        # Workloads come first, so that the kind of another object does not seem to apply to them.
         workloads = [_without_kind(ref) for ref in refs if ref.kind in _WORKLOADS]
         return workloads + [str(ref) for ref in refs if ref.kind not in _WORKLOADS]
 

@@ -100,68 +100,78 @@ class Grid:
         self.workloads = sorted(self._ranks, key=lambda workload: (self._ranks[workload], workload))
 
     def heat_map(self, max_rows: int, max_columns: int) -> HeatMap:
-        workloads = dict.fromkeys(self.workloads[:max_rows])
-        unaffected = Cell()
-        merged: dict[object, Column] = {}
-        for index, column in enumerate(self._columns):
-            cells = {
-                workload: cell for workload, cell in column.cells.items() if workload in workloads
-            }
-            key = (column.state, frozenset(cells.items())) if column.is_node else index
-            merged.setdefault(
-                key, Column(column.action, [], column.is_node, column.state, cells)
-            ).names += column.names
-
-        columns = sorted(
-            merged.values(), key=lambda c: (-c.state, c.is_node, _rank([*c.cells.values()]))
-        )
-        if columns[max_columns:]:
+        """Returns the worst rows and columns. The last column combines those that have no room."""
+        workloads = self.workloads[:max_rows]
+        columns = self._merged_columns(set(workloads))
+        columns.sort(key=lambda c: (-c.state, c.is_node, _rank(list(c.cells.values()))))
+        if len(columns) > max_columns:
             columns[max_columns - 1 :] = [_worst_of(columns[max_columns - 1 :])]
 
+        unaffected = Cell()
+        by_workload = {}
+        for workload in workloads:
+            by_workload[workload] = [column.cells.get(workload, unaffected) for column in columns]
+
+        # A rank starts with the negated worst state.
         omitted = [-self._ranks[workload][0] for workload in self.workloads[max_rows:]]
-        by_workload = {
-            name: [column.cells.get(name, unaffected) for column in columns] for name in workloads
-        }
         return HeatMap(columns, by_workload, _count(omitted))
+
+    def _merged_columns(self, workloads: set[str]) -> list[Column]:
+        """Returns the columns for some workloads. Node losses with the same effect on them share a column."""
+        merged: dict[object, Column] = {}
+        for index, column in enumerate(self._columns):
+            cells = {name: cell for name, cell in column.cells.items() if name in workloads}
+            key = (column.state, frozenset(cells.items())) if column.is_node else index
+            if key not in merged:
+                merged[key] = Column(column.action, [], column.is_node, column.state, cells)
+            merged[key].names += column.names
+        return list(merged.values())
 
 
 def _worst_of(columns: Sequence[Column]) -> Column:
     """Combines the columns that have no room. Without them, a workload that fails only there would look unaffected."""
-    cells = dict(
-        sorted(
-            (i for c in columns for i in c.cells.items()),
-            key=lambda i: (i[1].state, i[1].lost_share),
-        )
-    )
-    names = [name for column in columns for name in column.names]
-    return Column(_REST, names, is_node=False, state=columns[0].state, cells=cells)
+    names = []
+    cells: list[tuple[str, Cell]] = []
+    for column in columns:
+        names += column.names
+        cells += column.cells.items()
+
+    # The worst cell of a workload comes last, and so replaces its others in the dictionary.
+    cells.sort(key=lambda item: (item[1].state, item[1].lost_share))
+    return Column(_REST, names, is_node=False, state=columns[0].state, cells=dict(cells))
 
 
 def _columns(result: Result) -> Iterator[Column]:
-    failed = result.with_verdict(Verdict.FAILED)
-    accepted = {f.subject for f in failed if f.accepted} - {
-        f.subject for f in failed if not f.accepted
-    }
-    cells: defaultdict[tuple[str, str], dict[str, Cell]] = defaultdict(dict)
-    pairs = (
-        (row, _cell(row, accepted=(row.blocker or row.workload) in accepted))
-        for row in rows.effects(result)
-    )
-    for effect, cell in sorted(
-        pairs, key=lambda pair: (pair[1].state, pair[1].lost_share, not pair[0].blocker)
-    ):
-        cells[effect.action, effect.scenario][effect.workload] = cell
-
+    """Yields a column for each scenario of a result."""
+    cells = _cells(result)
     for row in rows.scenarios(result):
         affected = cells[row.action, row.scenario] or cells["", row.scenario]
         state = VERDICT_STATES.get(row.verdict, State.UNAFFECTED)
         if state is State.FAILED and result.accepted:
             state = State.ACCEPTED
 
-        state = max(
-            [state, *(cell.state for cell in affected.values() if cell.state >= State.ACCEPTED)]
-        )
+        for cell in affected.values():
+            if cell.state >= State.ACCEPTED:  # only these stand for a finding
+                state = max(state, cell.state)
         yield Column(row.action, [row.scenario], result.check == _NODE_LOSSES, state, affected)
+
+
+def _cells(result: Result) -> defaultdict[tuple[str, str], dict[str, Cell]]:
+    """Returns the cell of each affected workload, by action and scenario."""
+    failed = result.with_verdict(Verdict.FAILED)
+    unaccepted = {finding.subject for finding in failed if not finding.accepted}
+    accepted = {finding.subject for finding in failed} - unaccepted
+
+    effects = []
+    for row in rows.effects(result):
+        effects.append((row, _cell(row, accepted=(row.blocker or row.workload) in accepted)))
+
+    # A workload that stops a drain has two rows. The worse one comes last, and replaces the other.
+    effects.sort(key=lambda pair: (pair[1].state, pair[1].lost_share, not pair[0].blocker))
+    cells: defaultdict[tuple[str, str], dict[str, Cell]] = defaultdict(dict)
+    for row, cell in effects:
+        cells[row.action, row.scenario][row.workload] = cell
+    return cells
 
 
 def _cell(effect: rows.EffectRow, *, accepted: bool) -> Cell:

@@ -257,5 +257,5 @@ def test_each_effect_of_a_change_is_shown_once() -> None:
     )
     text = "\n".join(Overview(model_of(data, east="uid")).lines())
     assert [
-        text.count(part) for part in ("only in shop", *(effect.text for effect in changed))
+        text.count(part) for part in ("only in shop", *(effect.seen for effect in changed))
     ] == [1] * 5
