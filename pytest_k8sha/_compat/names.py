@@ -939,6 +939,9 @@ NAMES = {
         "governed": "is_subject_to_policies",
         "without_ip_blocks": "_compat.network_policies:without_ip_blocks",
     },
+    "rules.tenancy.network.namespace_labels": {
+        "relabelled": "rules.tenancy.network.reachability:relabelled"
+    },
     "rules.tenancy.network.new_pods": {
         "TRY": "CONNECT_TIMEOUT",
         "arrive": "probe_ingress_at_start",

@@ -73,8 +73,6 @@ class Evidence:
 class NamespaceManager:
     """A controller that assigns namespaces to tenants. This one records the tenant in a label::
 
-        from pytest_k8sha.rules.tenancy.namespace_owners import Owner
-
         LABEL = "projects.example.com/project"
 
         def owners(namespaces):
@@ -85,7 +83,8 @@ class NamespaceManager:
 
         NamespaceManager(owners, controls_label=lambda key: key == LABEL)
 
-    ``k8sha tenants find`` and the reports then group namespaces as the controller does.
+    ``k8sha tenants find`` and the reports then group namespaces as the controller does. ``Owner`` is in
+    ``pytest_k8sha.rules.tenancy.namespace_owners``.
     """
 
     owners: Callable[[Sequence[Mapping[str, Any]]], Iterable[tuple[str, Owner]]]

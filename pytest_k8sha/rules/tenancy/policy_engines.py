@@ -32,8 +32,6 @@ class EngineRule:
 class AdmissionEngine(Protocol):
     """Reads the policies of an admission webhook that is configured with custom resources::
 
-        from pytest_k8sha.rules.tenancy.policy_engines import EngineRule
-
         class Guardrails:
             def is_policy(self, kind):
                 return kind.group == "guardrails.example.com"
@@ -42,7 +40,8 @@ class AdmissionEngine(Protocol):
                 selector = policy["spec"].get("selector", {})
                 yield EngineRule(policy["metadata"]["name"], [selector], namespace_selectors=[])
 
-    The checks then know by which labels a tenant could bypass a policy.
+    The checks then know by which labels a tenant could bypass a policy. ``EngineRule`` is in
+    ``pytest_k8sha.rules.tenancy.policy_engines``.
     """
 
     def is_policy(self, kind: Kind) -> bool:

@@ -392,14 +392,14 @@ class Tenant:
 class TenancyModel(Protocol):
     """Creates one type of tenant. This ``conftest.py`` adds a model that makes three tenants from a template::
 
-        from pytest_k8sha.rules.tenancy.models.namespace import NamespaceModel
-
         class ThreeTeams(NamespaceModel):
             name = "three-teams"
             several = 3
 
         def pytest_k8sha_tenancy_models(config):
             return [ThreeTeams()]
+
+    ``NamespaceModel``, in ``pytest_k8sha.rules.tenancy.models.namespace``, is the default model.
 
     A model is stateless: everything about a tenant is in its spec (``order``) and in the cluster. A spec first goes
     through `prepare`, which reads files and sends no request. `create` and `describe` receive the result.

@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.namespace_owners import is_managed_label
-from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy, Selector
-from pytest_k8sha.rules.tenancy.network.policy_gaps import matching_labels
 from pytest_k8sha.rules.tenancy.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.tenancy.network.admin import AdminIngress, AdminPolicy
     from pytest_k8sha.rules.tenancy.network.policy import EgressRule, IngressRule
-    from pytest_k8sha.rules.tenancy.network.reachability import TenantPods
     from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 
 WRITES = (Pair("patch", "", "namespaces"), Pair("update", "", "namespaces"))
@@ -74,19 +70,3 @@ def _may_label(rbac: RbacRules, persona: Persona, namespace: str) -> bool:
         if covers_name and any(rule.matches(write) for write in WRITES):
             return True
     return False
-
-
-def relabelled(tenant: TenantPods, namespace: Namespace, used: Iterable[Selector]) -> TenantPods:
-    """Returns the tenant with one variant of the namespace for each set of labels that a selector matches, and an
-    unlabelled one, which a Deny rule may miss."""
-    choices: list[dict[str, str]] = [{}]
-    for selector in used:
-        choices += [{**namespace.labels, **labels} for labels in matching_labels(selector)]
-
-    protected = {key: value for key, value in namespace.labels.items() if is_protected(key)}
-    variants = []
-    for labels in choices:
-        free = {key: value for key, value in labels.items() if not is_protected(key)}
-        variants.append(Namespace(namespace.name, free | protected))
-
-    return replace(tenant, namespaces=tuple(dict.fromkeys(variants)), workloads=())

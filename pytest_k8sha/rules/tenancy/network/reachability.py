@@ -26,14 +26,19 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Labels, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Evaluator, selects
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import not_isolated, ports_match
-from pytest_k8sha.rules.tenancy.network.policy_gaps import rule_requirements, with_admin_rules
+from pytest_k8sha.rules.tenancy.network.namespace_labels import is_protected
+from pytest_k8sha.rules.tenancy.network.policy_gaps import (
+    matching_labels,
+    rule_requirements,
+    with_admin_rules,
+)
 from pytest_k8sha.rules.tenancy.network.port_ranges import PortRange, in_words, ranges
 from pytest_k8sha.rules.tenancy.network.resolvers import Connection
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import Visitor
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
-    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy
+    from pytest_k8sha.rules.tenancy.network.policy import Direction, Policy, Selector
     from pytest_k8sha.rules.tenancy.network.steps import AllowRule
 
 Admission = Literal["not isolated", "everybody", "named"]
@@ -177,7 +182,7 @@ class Reachability:
         if not selectors:
             return set()
 
-        variants = namespace_labels.relabelled(source, namespace, selectors)
+        variants = relabelled(source, namespace, selectors)
         return self.between(variants, target).possibly_reached
 
     def openings(self, source: TenantPods, target: TenantPods) -> Iterator[Opening]:
@@ -354,6 +359,22 @@ class Reachability:
         if wide:
             return "everybody", wide
         return "named", [step.rule for step in side.steps if step.rule]
+
+
+def relabelled(tenant: TenantPods, namespace: Namespace, used: Iterable[Selector]) -> TenantPods:
+    """Returns the tenant with one variant of the namespace for each set of labels that a selector matches, and an
+    unlabelled one, which a Deny rule may miss."""
+    choices: list[dict[str, str]] = [{}]
+    for selector in used:
+        choices += [{**namespace.labels, **labels} for labels in matching_labels(selector)]
+
+    protected = {key: value for key, value in namespace.labels.items() if is_protected(key)}
+    variants = []
+    for labels in choices:
+        free = {key: value for key, value in labels.items() if not is_protected(key)}
+        variants.append(Namespace(namespace.name, free | protected))
+
+    return replace(tenant, namespaces=tuple(dict.fromkeys(variants)), workloads=())
 
 
 def _may_hold_for(condition: Condition, target: Pod) -> bool:
