@@ -283,25 +283,30 @@ def _databases(
 
     databases = []
     for group in _groups(members, together=entry is not None):
-        shard = next((server.shard for server in group if server.status), "")
+        responding = [server for server in group if server.status]
+        shard = responding[0].shard if responding else ""
         other_shards = _other_shards(group, shard, members)
 
         # A server that does not respond has no known shard. The other pods of its controller are not its members.
         may_be_sharded = any(server.controller in sharded_controllers for server in group)
         only = _names(group) if shard or entry or may_be_sharded else frozenset()
 
+        name = entry.name if entry else _name(group)
+        containers = {server.controller: server.container for server in group}
+        processes = frozenset().union(*(server.processes for server in group))
+        delayed = [server for server in group if server.is_delayed]
         database = database_class(
             cluster,
             engine,
             group[0].namespace,
-            entry.name if entry else _name(group),
-            {server.controller: server.container for server in group},
+            name,
+            containers,
             only=only,
             shard=shard,
             login=_login(entry),
             voters=_names(voters + other_shards),
-            processes=frozenset().union(*(server.processes for server in group)),
-            delayed=_names(server for server in group if server.is_delayed),
+            processes=processes,
+            delayed=_names(delayed),
             **_plan_settings(entry),
         )
         databases.append(database)

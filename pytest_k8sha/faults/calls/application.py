@@ -49,41 +49,34 @@ class Application:
 
     def refresh(self, names: Iterable[str] = (), *, everywhere: bool = False) -> None:
         """Reads the objects of ``namespaces`` and of the namespaces in ``names``, or else ``everywhere``."""
-        further = {host.rpartition(".")[2] for name in names if "." in (host := _split(name)[0])}
+        hosts = [_split(name)[0] for name in names]
+        further = {host.rpartition(".")[2] for host in hosts if "." in host}
         scope = [""] if everywhere else sorted({*self.namespaces, *further})
 
         def read(version: str, kind: str) -> list[Object]:
-            return [
-                obj
-                for namespace in scope
-                for obj in self._cluster.resource(version, kind).list(namespace)
-            ]
+            objects = []
+            for namespace in scope:
+                objects += self._cluster.resource(version, kind).list(namespace)
+            return objects
 
-        workloads: dict[tuple[str, str, str], Component] = {}
-        pods = {
-            pod["metadata"]["uid"]: pod
-            for pod in read("v1", "Pod")
-            if pod["status"].get("phase") == "Running"
-        }
-        for pod in pods.values():
-            workload = workloads.setdefault(key := _workload_of(pod), Component(*key))
-            workload.pods.append(pod)
-            workload.addresses |= (
-                {} if pod["spec"].get("hostNetwork") else {(ip, 0): 0 for ip in ips_of(pod)}
-            )
-
+        running = [pod for pod in read("v1", "Pod") if pod["status"].get("phase") == "Running"]
+        pods = {pod["metadata"]["uid"]: pod for pod in running}
         slices = read("discovery.k8s.io/v1", "EndpointSlice")
+        services = read("v1", "Service")
         # A pod's address belongs to its headless Service rather than to another one.
-        services = sorted(
-            read("v1", "Service"), key=lambda service: service["spec"].get("clusterIP") != "None"
-        )
-        self.workloads = list(workloads.values())
-        self._services = [_service(s, slices, pods) for s in services]
-        hosts = {
-            str(c): s["spec"].get("externalName")
-            for c, s in zip(self._services, services, strict=True)
-        }
-        self._external_names = {service: host for service, host in hosts.items() if host}
+        services.sort(key=lambda service: service["spec"].get("clusterIP") != "None")
+
+        components = []
+        external_names = {}
+        for service in services:
+            component = _service(service, slices, pods)
+            components.append(component)
+            if service["spec"].get("externalName"):
+                external_names[str(component)] = service["spec"]["externalName"]
+
+        self.workloads = _workloads(pods.values())
+        self._services = components
+        self._external_names = external_names
 
     def _find(self, name: str, components: list[Component]) -> list[Component]:
         kind, _, name = name.rpartition("/")
@@ -117,33 +110,40 @@ class Application:
 
     def behind(self, name: str) -> set[str]:
         """Returns the names of the workloads that answer the calls to a target."""
-        keys = (
-            {_workload_of(pod) for pod in target.pods} if (target := self.target(name)) else set()
-        )
+        target = self.target(name)
+        if not target:
+            return set()
+
+        keys = {_workload_of(pod) for pod in target.pods}
         return {self.name_of(c) for c in self.workloads if (c.kind, c.namespace, c.name) in keys}
 
     def addresses(self, name: str, pod: Object) -> list[Address]:
         """Returns the addresses at which a pod calls a target; none if the target is unknown."""
-        (host, port), target = _split(name), self.target(name)
-        if target and str(target) not in self._external_names:
-            fitting = [
-                (address, front)
-                for address, front in target.addresses.items()
-                if not port or front in {0, port}
-            ]
-            return sorted((ip, to or port) for (ip, to), _ in fitting)
+        host, port = _split(name)
+        target = self.target(name)
+        if not target:
+            return [(ip, port) for ip in self._ips_for_pod(host, pod)]
+        if str(target) in self._external_names:
+            return [(ip, port) for ip in self._ips_for_pod(self._external_names[str(target)], pod)]
 
-        host = self._external_names[str(target)] if target else host
-        aliases = {
-            alias["ip"]
-            for alias in pod["spec"].get("hostAliases") or []
-            if host in alias["hostnames"]
-        }
-        in_namespace = f"{host}.{pod['metadata']['namespace']}.svc"  # such as db-0.db
-        has_service = "." in host and self._find(host.partition(".")[2], self._services)
-        return [
-            (ip, port) for ip in sorted(aliases or self._ips(in_namespace if has_service else host))
-        ]
+        # The port 0 stands for any port.
+        addresses = []
+        for (ip, target_port), service_port in target.addresses.items():
+            if not port or service_port in {0, port}:
+                addresses.append((ip, target_port or port))
+        return sorted(addresses)
+
+    def _ips_for_pod(self, host: str, pod: Object) -> list[str]:
+        """Returns the addresses that a host name has for a pod."""
+        host_aliases = pod["spec"].get("hostAliases") or []
+        aliases = {alias["ip"] for alias in host_aliases if host in alias["hostnames"]}
+        if aliases:
+            return sorted(aliases)
+
+        # A name such as db-0.db is that of a pod behind a Service.
+        if "." in host and self._find(host.partition(".")[2], self._services):
+            return sorted(self._ips(f"{host}.{pod['metadata']['namespace']}.svc"))
+        return sorted(self._ips(host))
 
     def _ips(self, host: str) -> set[str]:
         try:
@@ -157,20 +157,30 @@ class Application:
         """Returns the name of the target at an address. ``host`` is the name that the client has sent, if any."""
         for component in (*self._services, *self.workloads):
             front = component.addresses.get((ip, port), component.addresses.get((ip, 0)))
-            if front is not None:
-                has_one_port = front and len(set(component.addresses.values())) == 1
-                return self.name_of(component) + ("" if has_one_port else f":{front or port}")
+            if front is None:
+                continue
+            has_one_port = front and len(set(component.addresses.values())) == 1
+            if has_one_port:
+                return self.name_of(component)
+            return f"{self.name_of(component)}:{front or port}"
 
         for service in self._services:
             external = self._external_names.get(str(service))
             if external and service.namespace in self.namespaces and ip in self._ips(external):
                 return f"{self.name_of(service)}:{port}"
 
-        if "." in host and not host.replace(".", "").isdigit() and not self.target(host):
+        return f"{self._outside_name(ip, host)}:{port}"
+
+    def _outside_name(self, ip: str, host: str) -> str:
+        """Returns the first host name that a client has sent to an address outside the cluster, or else the address."""
+        is_domain = "." in host and not host.replace(".", "").isdigit()
+        if is_domain and not self.target(host):
             self._outside.setdefault(host, set()).add(ip)
 
         names = [name for name, ips in self._outside.items() if ip in ips]
-        return f"{names[0] if names else f'[{ip}]' if ':' in ip else ip}:{port}"
+        if names:
+            return names[0]
+        return f"[{ip}]" if ":" in ip else ip
 
     def describe(self, name: str) -> tuple[str, int]:
         """Returns a target as the dependency map names it, and its port."""
@@ -238,38 +248,56 @@ def _workload_of(pod: Object) -> tuple[str, str, str]:
 
 
 def _service(service: Object, slices: list[Object], pods: dict[str, Object]) -> Component:
-    namespace = service["metadata"]["namespace"]
+    """Returns a Service with its own addresses, and those of its endpoints."""
     spec = service["spec"]
-    component = Component("Service", namespace, name_of(service))
-    ports = {
-        port.get("name", ""): port["port"]
-        for port in spec.get("ports") or []
-        if port["protocol"] == "TCP"
-    }
-    ips = [ip for ip in spec.get("clusterIPs") or [] if ip != "None"]
-    component.addresses = {(ip, port): port for ip in ips for port in ports.values()}
+    component = Component("Service", service["metadata"]["namespace"], name_of(service))
+
+    tcp_ports = [port for port in spec.get("ports") or [] if port["protocol"] == "TCP"]
+    ports = {port.get("name", ""): port["port"] for port in tcp_ports}
+    for ip in spec.get("clusterIPs") or []:
+        if ip != "None":
+            component.addresses |= {(ip, port): port for port in ports.values()}
+
     for item in slices:
-        if (item["metadata"]["namespace"], labels_of(item).get("kubernetes.io/service-name")) != (
-            namespace,
-            component.name,
-        ):
+        if not _is_slice_of(item, component) or item["addressType"] == "FQDN":
             continue
 
-        listed = [
-            port
-            for port in item.get("ports") or []
-            if port.get("name", "") in ports and port.get("port")
-        ]
-        targets = (
-            {port["port"]: ports[port.get("name", "")] for port in listed}
-            if spec.get("ports")
-            else {0: 0}
-        )
-        for endpoint in (item.get("endpoints") or []) if item["addressType"] != "FQDN" else ():
-            component.addresses |= {
-                (ip, port): front for ip in endpoint["addresses"] for port, front in targets.items()
-            }
-            component.pods += filter(
-                None, [pods.get((endpoint.get("targetRef") or {}).get("uid", ""))]
-            )
+        # A headless Service without ports leads to every port of its pods.
+        targets = _target_ports(item, ports) if spec.get("ports") else {0: 0}
+        for endpoint in item.get("endpoints") or []:
+            for ip in endpoint["addresses"]:
+                component.addresses |= {(ip, port): front for port, front in targets.items()}
+
+            target_ref = endpoint.get("targetRef") or {}
+            pod = pods.get(target_ref.get("uid", ""))
+            if pod:
+                component.pods.append(pod)
     return component
+
+
+def _is_slice_of(item: Object, service: Component) -> bool:
+    if item["metadata"]["namespace"] != service.namespace:
+        return False
+    return labels_of(item).get("kubernetes.io/service-name") == service.name
+
+
+def _target_ports(item: Object, service_ports: dict[str, int]) -> dict[int, int]:
+    """Returns the port of the Service for each port of an EndpointSlice."""
+    targets = {}
+    for port in item.get("ports") or []:
+        name = port.get("name", "")
+        if name in service_ports and port.get("port"):
+            targets[port["port"]] = service_ports[name]
+    return targets
+
+
+def _workloads(pods: Iterable[Object]) -> list[Component]:
+    workloads: dict[tuple[str, str, str], Component] = {}
+    for pod in pods:
+        key = _workload_of(pod)
+        workload = workloads.setdefault(key, Component(*key))
+        workload.pods.append(pod)
+        # A pod in the host's network shares its address with the node.
+        if not pod["spec"].get("hostNetwork"):
+            workload.addresses |= {(ip, 0): 0 for ip in ips_of(pod)}
+    return list(workloads.values())

@@ -11,7 +11,7 @@ from pytest_k8sha.faults.calls.search import HTTP, NotReady, Run, Search, depend
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Need
-    from pytest_k8sha.faults.calls.fault import Dependency
+    from pytest_k8sha.faults.calls.fault import Call, Dependency
 
 MARGIN = 0.25
 """Seconds within which a service that passes a cancellation on ends its own call."""
@@ -150,58 +150,71 @@ class Findings:
             self.search.confirm(run)
 
     def _timeouts(self, run: Run) -> Iterator[tuple[str, str]]:
+        """Yields a missing timeout, or one that is longer than that of the caller's own caller."""
         fault = run.faults[-1]
-        (caller, target), hanging = fault.dependency, run.hits(fault)
         if fault.action != "hang":
             return
 
-        callers = [
-            call
-            for call in run.calls
-            if not call.fault and caller in self.behind(call.dependency.target)
-        ]
-        pairs = [
-            (o, inner)
-            for o in callers
-            for inner in hanging
-            if o.start <= inner.start < (o.end or math.inf)
-        ]
+        caller, target = fault.dependency
+        hanging = run.hits(fault)
+        nested = self._nested_calls(run, caller, hanging)
+
         endless = [call for call in hanging if call.outcome == "limit"]
         if endless:
-            # A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so
-            # only a waiting user shows that it has not.
-            answered = {
-                call.dependency
-                for call in self.search.parent(run).calls
-                if call.outcome == "answered"
-            }
-            is_request = endless[0].protocol in HTTP and fault.dependency in answered
-            waits = any(
-                o.outcome == "cancelled" or o.end >= inner.end
-                for o, inner in pairs
-                if inner in endless
-            )
-            if is_request or waits or run.blocked or run.timed_out:
-                yield (
-                    "no-timeout",
-                    f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s",
-                )
-        elif pairs and pairs[0][0].outcome == "cancelled" and run.timeout:
-            outer, inner = pairs[0]
-            end = inner.end
-            for attempt in hanging:
-                end = attempt.end if abs(attempt.start - end) < MARGIN else end
+            if self._needs_timeout(run, endless, nested):
+                text = f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s"
+                yield "no-timeout", text
+            return
 
-            if end > outer.end + MARGIN:
-                text = (
-                    f"{outer.dependency.caller} gives up on {outer.dependency.target} "
-                    f"after {outer.waited:.1f} s, but "
-                )
-                text += f"{caller} waits {inner.waited:.1f} s for {target}"
-                yield (
-                    "timeout-order",
-                    text + ("" if inner.end > outer.end + MARGIN else ", and then tries again"),
-                )
+        if not nested or not run.timeout:
+            return
+        outer, inner = nested[0]
+        if outer.outcome != "cancelled":
+            return
+
+        # A retry starts when the previous attempt ends.
+        end = inner.end
+        for attempt in hanging:
+            if abs(attempt.start - end) < MARGIN:
+                end = attempt.end
+
+        if end > outer.end + MARGIN:
+            text = (
+                f"{outer.dependency.caller} gives up on {outer.dependency.target} "
+                f"after {outer.waited:.1f} s, but {caller} waits {inner.waited:.1f} s for {target}"
+            )
+            if inner.end <= outer.end + MARGIN:
+                text += ", and then tries again"
+            yield "timeout-order", text
+
+    def _nested_calls(self, run: Run, caller: str, hanging: list[Call]) -> list[tuple[Call, Call]]:
+        """Returns each call to ``caller`` with each hanging call that began while it was open."""
+        nested = []
+        for outer in run.calls:
+            if outer.fault or caller not in self.behind(outer.dependency.target):
+                continue
+            for inner in hanging:
+                if outer.start <= inner.start < (outer.end or math.inf):
+                    nested.append((outer, inner))
+        return nested
+
+    def _needs_timeout(
+        self, run: Run, endless: list[Call], nested: list[tuple[Call, Call]]
+    ) -> bool:
+        """Whether calls that never ended show a missing timeout.
+
+        A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so only a
+        waiting user shows that it has not.
+        """
+        earlier_calls = self.search.parent(run).calls
+        answered = {call.dependency for call in earlier_calls if call.outcome == "answered"}
+        if endless[0].protocol in HTTP and run.faults[-1].dependency in answered:
+            return True
+
+        for outer, inner in nested:
+            if inner in endless and (outer.outcome == "cancelled" or outer.end >= inner.end):
+                return True
+        return bool(run.blocked or run.timed_out)
 
     def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
         chain = self.attempts(run)

@@ -188,25 +188,31 @@ class Proxy:
                 self._store(node, uid, self.application.name_of(local[uid][0]), report)
 
     def _state(self, workload: Component, pod: Object) -> dict[str, Any]:
-        faults = [
-            {
-                "name": str(fault),
-                "action": fault.action,
-                "addresses": self.application.addresses(fault.dependency.target, pod),
-                "seconds": fault.seconds,
-                "limit": self.hang_limit if fault.action == "hang" else 0.0,
-                **dict(zip(("status", "grpc_status"), fault.statuses, strict=True)),
-            }
-            for fault in self._faults
-            if workload in self.application.callers(fault.dependency.caller)
-        ]
+        """Returns what the agent needs to know about a pod."""
+        faults = []
+        for fault in self._faults:
+            if workload in self.application.callers(fault.dependency.caller):
+                faults.append(self._describe(fault, pod))
+
         observers = self._observers if workload.namespace in self.application.namespaces else []
-        versions = sorted({6 if ":" in ip else 4 for ip in ips_of(pod)})
+        versions = {6 if ":" in ip else 4 for ip in ips_of(pod)}
         return {
-            "versions": versions,
+            "versions": sorted(versions),
             "faults": faults,
             "all": bool(observers),
             "close": any(observers),
+        }
+
+    def _describe(self, fault: CallFault, pod: Object) -> dict[str, Any]:
+        status, grpc_status = fault.statuses
+        return {
+            "name": str(fault),
+            "action": fault.action,
+            "addresses": self.application.addresses(fault.dependency.target, pod),
+            "seconds": fault.seconds,
+            "limit": self.hang_limit if fault.action == "hang" else 0.0,
+            "status": status,
+            "grpc_status": grpc_status,
         }
 
     def _store(self, node: str, pod: str, caller: str, report: dict[str, Any]) -> None:

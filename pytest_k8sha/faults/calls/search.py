@@ -177,59 +177,69 @@ class Search:
         return [faults for faults in dict.fromkeys(self._plan()) if faults and faults not in done]
 
     def _plan(self) -> Iterator[Faults]:
+        """Yields the faults to try, given the results so far: single faults first, then what their runs suggest."""
         if self.replay:
             # A run is compared with that without its last fault.
-            yield from (self.replay[:-1], self.replay)
+            yield self.replay[:-1]
+            yield self.replay
             return
 
         for dependency in (*self.baseline.counts, *sorted(self.background)):
-            first, *remaining = ((fault,) for fault in _faults_on(dependency, self.baseline))
-            recurs = dependency in self._usual or (
-                first in self.results and self.results[first].had_effect
-            )
-            yield from (first, *remaining) if recurs else (first,)
+            yield from self._single_faults(dependency)
 
         expanded: set[tuple[Dependency, ...]] = set()
         for faults, run in self.results.items():
-            last = faults[-1]
-            if run.failed or not run.had_effect or last.action == "delay":
+            if run.failed or not run.had_effect or faults[-1].action == "delay":
                 continue
-            if len(faults) == 1 and last.action == "hang" and run.timeout and run.timeout > 0.1:
-                yield (CallFault(last.dependency, "delay", f"{round(0.8 * run.timeout, 1):g}s"),)
-            if (
-                len(faults) == 1
-                and last.action == "refuse"
-                and last.dependency not in self.background
-            ):
-                # A fallback is no new call if a probe makes it too.
-                fallbacks = [
-                    CallFault(d, "refuse")
-                    for d in self.background
-                    if d.caller == last.dependency.caller
-                ]
-                yield from (
-                    (last, f)
-                    for f in fallbacks
-                    if (f,) in self.results and not self.results[f,].failed
-                )
+            if len(faults) == 1:
+                yield from self._follow_ups(faults[0], run)
+            yield from self._faults_on_new_calls(faults, run, expanded)
 
-            expected = {
-                *self._usual,
-                *self.background,
-                *(self.parent(run).counts if faults[:-1] else ()),
-                *dependencies(faults),
-            }
-            for dependency in (
-                dependency for dependency in run.counts if dependency not in expected
-            ):
-                # After the first way to reach a new call, only equal faults are combined: two hangs add up.
-                is_first = (key := (*dependencies(faults), dependency)) not in expanded
-                expanded.add(key)
-                yield from (
-                    (*faults, f)
-                    for f in _faults_on(dependency, run)
-                    if is_first or f.action == last.action
-                )
+    def _single_faults(self, dependency: Dependency) -> Iterator[Faults]:
+        first, *remaining = [(fault,) for fault in _faults_on(dependency, self.baseline)]
+        had_effect = first in self.results and self.results[first].had_effect
+        recurs = dependency in self._usual or had_effect
+
+        yield first
+        if recurs:
+            yield from remaining
+
+    def _follow_ups(self, fault: CallFault, run: Run) -> Iterator[Faults]:
+        """Yields what to try after the test has survived a single fault."""
+        if fault.action == "hang" and run.timeout and run.timeout > 0.1:
+            # The response comes just before the caller's timeout.
+            seconds = round(0.8 * run.timeout, 1)
+            yield (CallFault(fault.dependency, "delay", f"{seconds:g}s"),)
+
+        if fault.action == "refuse" and fault.dependency not in self.background:
+            # A fallback is no new call if a probe makes it too.
+            for dependency in self.background:
+                if dependency.caller != fault.dependency.caller:
+                    continue
+                fallback = CallFault(dependency, "refuse")
+                alone = self.results.get((fallback,))
+                if alone is not None and not alone.failed:
+                    yield fault, fallback
+
+    def _faults_on_new_calls(
+        self, faults: Faults, run: Run, expanded: set[tuple[Dependency, ...]]
+    ) -> Iterator[Faults]:
+        """Adds a fault on each call that only ``faults`` have caused. ``expanded`` has the calls reached so far."""
+        expected = {*self._usual, *self.background, *dependencies(faults)}
+        if len(faults) > 1:
+            expected.update(self.parent(run).counts)
+
+        for dependency in run.counts:
+            if dependency in expected:
+                continue
+
+            # After the first way to reach a new call, only equal faults are combined: two hangs add up.
+            key = (*dependencies(faults), dependency)
+            is_first = key not in expanded
+            expanded.add(key)
+            for fault in _faults_on(dependency, run):
+                if is_first or fault.action == faults[-1].action:
+                    yield (*faults, fault)
 
     def _is_stuck(self, faults: Faults) -> bool:
         return any(run.faults[-1].dependency in dependencies(faults) for run in self.unrecovered)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.calls.search import Faults, dependencies, describe
@@ -22,38 +22,50 @@ def rows(findings: Findings) -> list[dict[str, str]]:
 
 def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     runs = findings.runs_of(dependency)
-    hangs = [run for run in runs if run.faults[-1].action == "hang"]
-    timeouts = [run.timeout for run in hangs if run.timeout is not None]
-    attempts = [chain[0][1] for run in runs if (chain := findings.attempts(run))]
+    failing = dict.fromkeys(run.faults[-1].action for run in runs if run.failed)
+
+    attempts = []
+    for run in runs:
+        chain = findings.attempts(run)
+        if chain:
+            attempts.append(chain[0][1])
+
     need: str = findings.need(dependency) or "unknown"
     if need == "required" and max(attempts, default=1) > 1:
         need = "required (retried, no fallback)"
     elif need == "fallback":
-        sets = [dependencies(run.faults) for run in findings.smallest_sets()]
-        after = [
-            keys[keys.index(dependency) + 1].target for keys in sets if dependency in keys[:-1]
-        ]
-        before = [keys[-2].target for keys in sets if dependency == keys[-1]]
-        need = (
-            f"falls back to {', '.join(dict.fromkeys(after))}"
-            if after
-            else f"fallback for {', '.join(before)}"
-        )
+        need = _describe_fallback(findings, dependency)
 
     return {
         "call": str(dependency),
         "dependency": need,
-        "test fails on": ", ".join(
-            dict.fromkeys(run.faults[-1].action for run in runs if run.failed)
-        )
-        or "-",
-        "timeout": f"{max(timeouts):.1f} s"
-        if timeouts
-        else _waited(findings, hangs[0])
-        if hangs
-        else "-",
+        "test fails on": ", ".join(failing) or "-",
+        "timeout": _timeout_cell(findings, runs),
         "attempts": str(max(attempts, default="-")),
     }
+
+
+def _describe_fallback(findings: Findings, dependency: Dependency) -> str:
+    """Names the calls that replace this one, or else those that it replaces."""
+    chains = [dependencies(run.faults) for run in findings.smallest_sets()]
+
+    after = [keys[keys.index(dependency) + 1].target for keys in chains if dependency in keys[:-1]]
+    if after:
+        return f"falls back to {', '.join(dict.fromkeys(after))}"
+
+    before = [keys[-2].target for keys in chains if dependency == keys[-1]]
+    return f"fallback for {', '.join(before)}"
+
+
+def _timeout_cell(findings: Findings, runs: Sequence[Run]) -> str:
+    hangs = [run for run in runs if run.faults[-1].action == "hang"]
+    if not hangs:
+        return "-"
+
+    timeouts = [run.timeout for run in hangs if run.timeout is not None]
+    if timeouts:
+        return f"{max(timeouts):.1f} s"
+    return _waited(findings, hangs[0])
 
 
 def _waited(findings: Findings, hang: Run) -> str:
@@ -66,21 +78,27 @@ def _waited(findings: Findings, hang: Run) -> str:
 
 def overview(findings: Findings, replay: Replay) -> list[str]:
     """Returns the table of dependencies, the smallest sets of faults, and what was not tried."""
-    table = rows(findings)
-    cells = [list(table[0]), *(list(row.values()) for row in table)] if table else []
-    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
+    lines = _aligned(rows(findings))
+
     sets = findings.smallest_sets()
     if sets:
-        lines += [
-            "",
-            "Smallest sets of faults that fail the test:",
-            *(f"  {replay(run.faults)}" for run in sets),
-        ]
+        lines += ["", "Smallest sets of faults that fail the test:"]
+        lines += [f"  {replay(run.faults)}" for run in sets]
 
     for reason, names in untried(findings).items():
-        lines += ["", f"Not tried, because {reason}:", *(f"  {name}" for name in names)]
+        lines += ["", f"Not tried, because {reason}:"]
+        lines += [f"  {name}" for name in names]
     return lines
+
+
+def _aligned(table: list[dict[str, str]]) -> list[str]:
+    """Returns the lines of a table, with its header."""
+    if not table:
+        return []
+
+    cells = [list(table[0])] + [list(row.values()) for row in table]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
 
 
 def untried(findings: Findings) -> dict[str, list[str]]:

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from itertools import count, pairwise
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
@@ -208,34 +208,14 @@ class Probe:
         if errors and errors.explain(self.outage().counted.samples):
             timeout = min(timeout, CALM + self.timeout)  # these errors will not end
 
-        def steady() -> tuple[list[Sample], float]:
-            samples = self.samples()
-            successes = [
-                s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= (since or 0.0)
-            ]
-            # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
-            failures = sorted(s.sent for s in successes if not s.ok)
-            last = max(
-                failures[-1] if failures else -math.inf,
-                blind(samples, STEADY_SECONDS, since or 0.0),
-            )
-            after = [s for s in successes if s.ok and s.sent > last]
-            # If some requests succeed and others time out, those in flight may still fail.
-            completed = {s.k for s in samples}
-            first = min((s.k for s in after), default=0)
-            in_flight = next(k for k in count(first) if k not in completed)
-            return sorted((s for s in after if s.k < in_flight), key=lambda s: s.done), calm(
-                failures
-            )
-
         def enough(now: tuple[list[Sample], float]) -> bool:
             successes, seconds = now
-            return (
-                len(successes) >= STEADY_COUNT and successes[-1].done - successes[0].sent >= seconds
-            )
+            if len(successes) < STEADY_COUNT:
+                return False
+            return successes[-1].done - successes[0].sent >= seconds
 
         eventually(
-            steady,
+            lambda: _latest_successes(self.samples(), since or 0.0),
             what=condition,
             timeout=timeout,
             interval=0.03,
@@ -319,13 +299,15 @@ class Probe:
             raise Inconclusive(problem, remedy=remedy) from error
 
     def _last(self) -> str:
-        done = (
-            [s for s in self._file.samples if s.outcome is not Outcome.MISSED] if self._file else []
-        )
+        samples = self._file.samples if self._file else []
+        done = [sample for sample in samples if sample.outcome is not Outcome.MISSED]
         if not done:
             return "no request has completed yet"
+
         last = done[-1]
-        return f"last seen: {last.outcome}{f' ({last.detail})' if last.detail else ''}"
+        if last.detail:
+            return f"last seen: {last.outcome} ({last.detail})"
+        return f"last seen: {last.outcome}"
 
     def _end(self, program: processes.Program, file: SampleFile, entry: int, log: Path) -> None:
         """Stops the process, waits for requests in flight, and reads the remaining samples."""
@@ -403,3 +385,24 @@ def availability(
         samples=path,
         journal=journal,
     )
+
+
+def _latest_successes(samples: Sequence[Sample], since: float) -> tuple[list[Sample], float]:
+    """Returns the successes after the last failure, and the seconds that they must span to count as a recovery."""
+    sent = [s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= since]
+
+    # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
+    failures = sorted(s.sent for s in sent if not s.ok)
+    last_failure = max(failures, default=-math.inf)
+    start = max(last_failure, blind(samples, STEADY_SECONDS, since))
+    successes = [s for s in sent if s.ok and s.sent > start]
+
+    # If some requests succeed and others time out, those in flight may still fail.
+    completed = {s.k for s in samples}
+    in_flight = min((s.k for s in successes), default=0)
+    while in_flight in completed:
+        in_flight += 1
+
+    certain = [s for s in successes if s.k < in_flight]
+    certain.sort(key=lambda s: s.done)
+    return certain, calm(failures)

@@ -241,45 +241,52 @@ def judge_health(
 
     A server that is unreachable while another is reachable fails, because in-cluster clients are routed to it too.
     """
+    for path, essential in ESSENTIAL.items():
+        replies = [responses[endpoint.address, path] for endpoint in servers]
+        expected = set(essential)
+        for reply in replies:
+            if isinstance(reply, Health):
+                expected.update(reply.said)
+
+        for endpoint, reply in zip(servers, replies, strict=True):
+            yield _judge_reply(endpoint, path, reply, expected)
+
+
+def _judge_reply(
+    endpoint: Endpoint, path: str, reply: Health | RequestError, expected: set[str]
+) -> Finding:
+    subject = f"{endpoint} {path}"
     rule = (
         "each API server that the cluster advertises answers, and each of its health checks passes"
     )
-    for path, essential in ESSENTIAL.items():
-        replies = [responses[endpoint.address, path] for endpoint in servers]
-        expected = {
-            name for answer in replies if isinstance(answer, Health) for name in answer.said
-        } | essential
-        for endpoint, answer in zip(servers, replies, strict=True):
-            name = f"{endpoint} {path}"
-            if isinstance(answer, RequestError):
-                remedy = "check the kube-apiserver of that member, or remove the endpoint from default/kubernetes"
-                yield Finding.failed(
-                    name,
-                    str(answer),
-                    rule=rule,
-                    remedy=remedy,
-                    about=endpoint,
-                    code="api-server-unreachable",
-                )
-                continue
+    if isinstance(reply, RequestError):
+        return Finding.failed(
+            subject,
+            str(reply),
+            rule=rule,
+            remedy="check the kube-apiserver of that member, or remove the endpoint from default/kubernetes",
+            about=endpoint,
+            code="api-server-unreachable",
+        )
 
-            absent = sorted(expected - set(answer.said))
-            problems = [f"{check} {answer.said[check]}" for check in answer.failed]
-            problems += [f"{check} is excluded" for check in answer.excluded]
-            problems += [
-                f"{check} is missing, but expected or present on other servers" for check in absent
-            ]
-            yield Finding.that(
-                answer.ok and not problems,
-                name,
-                "; ".join(problems) or f"{len(answer.said)} checks pass",
-                rule=rule,
-                remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
-                "certificates, a poststarthook to an incomplete start",
-                about=endpoint,
-                code="health-check-failed:"
-                + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
-            )
+    absent = sorted(expected - set(reply.said))
+    problems = [f"{check} {reply.said[check]}" for check in reply.failed]
+    problems += [f"{check} is excluded" for check in reply.excluded]
+    problems += [
+        f"{check} is missing, but expected or present on other servers" for check in absent
+    ]
+
+    checks = ",".join(sorted({*reply.failed, *reply.excluded, *absent}))
+    return Finding.that(
+        reply.ok and not problems,
+        subject,
+        "; ".join(problems) or f"{len(reply.said)} checks pass",
+        rule=rule,
+        remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
+        "certificates, a poststarthook to an incomplete start",
+        about=endpoint,
+        code=f"health-check-failed:{checks}",
+    )
 
 
 MIN_MEMBERS = 3

@@ -154,24 +154,32 @@ def compare(
     Raises `Inconclusive` if nothing was acknowledged: no data is never a pass.
     """
     attempts = dict(ledger.attempts)
-    acknowledged = {seq for seq, attempt in attempts.items() if attempt.outcome is Outcome.OK}
+
+    def with_outcome(outcome: Outcome) -> set[int]:
+        return {seq for seq, attempt in attempts.items() if attempt.outcome is outcome}
+
+    acknowledged = with_outcome(Outcome.OK)
     if not acknowledged:
         raise Inconclusive(
             f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
         )
 
-    records = list(read)
-    hashes = [
-        (record.seq, sha256(record.payload).hexdigest())
-        for record in records
-        if record.seq is not None
-    ]
-    stored = Counter(seq for seq, _ in hashes)
-    corrupt = {
-        seq for seq, digest in hashes if seq in attempts and digest != attempts[seq].payload_hash
-    }
-    lost = acknowledged - set(stored)
+    copies: Counter[int] = Counter()
+    corrupt = set()
+    strangers = 0
+    for record in read:
+        if record.seq is None:
+            strangers += 1
+            continue
+        copies[record.seq] += 1
+        attempt = attempts.get(record.seq)
+        if attempt is not None and sha256(record.payload).hexdigest() != attempt.payload_hash:
+            corrupt.add(record.seq)
+
+    stored = set(copies)
+    lost = acknowledged - stored
     survivors = acknowledged - lost - corrupt
+
     stale: set[int] = set()
     for reading in earlier:
         due = {seq for seq in survivors if (attempts[seq].settled or inf) < reading.began}
@@ -180,27 +188,23 @@ def compare(
     # A lost write is a hole if a surviving write began after it was acknowledged. With concurrent writers, sequence
     # numbers alone do not show which came first.
     end = inf if inject is None else inject.lo
-    latest = max(
-        (attempts[seq].invoked for seq in survivors if attempts[seq].invoked <= end), default=-inf
-    )
+    starts = [attempts[seq].invoked for seq in survivors if attempts[seq].invoked <= end]
+    latest = max(starts, default=-inf)
+    holes = [seq for seq in lost if (attempts[seq].settled or inf) <= latest]
+
+    duplicates = [seq for seq, count in copies.items() if count > 1]
     return Loss(
         acknowledged=len(acknowledged),
         ok=sorted(survivors),
         lost=sorted(lost),
-        recovered=sorted(
-            s
-            for s in stored
-            if s in attempts and attempts[s].outcome is Outcome.INFO and s not in corrupt
-        ),
-        unexpected=sorted(set(stored) - set(attempts)),
-        contradicted=sorted(
-            s for s in stored if s in attempts and attempts[s].outcome is Outcome.FAIL
-        ),
-        duplicate=sorted(seq for seq, times in stored.items() if times > 1),
+        recovered=sorted((stored & with_outcome(Outcome.INFO)) - corrupt),
+        unexpected=sorted(stored - set(attempts)),
+        contradicted=sorted(stored & with_outcome(Outcome.FAIL)),
+        duplicate=sorted(duplicates),
         corrupt=sorted(corrupt),
-        strangers=len(records) - len(hashes),
+        strangers=strangers,
         stale=sorted(stale),
-        holes=sorted(seq for seq in lost if (attempts[seq].settled or inf) <= latest),
+        holes=sorted(holes),
         attempts=attempts,
     )
 

@@ -49,8 +49,15 @@ class History:
 
 
 def as_bits(numbers: Iterable[int | None]) -> int:
-    """A record without a valid number counts as the number 0, which is never written."""
-    return sum(1 << number for number in {n if n and 0 < n < 1 << 24 else 0 for n in numbers})
+    """Returns a set of sequence numbers as the bits of an integer."""
+    bits = 0
+    for number in numbers:
+        # A record without a valid number counts as the number 0, which is never written.
+        if number and 0 < number < 1 << 24:
+            bits |= 1 << number
+        else:
+            bits |= 1
+    return bits
 
 
 def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:

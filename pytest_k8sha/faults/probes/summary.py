@@ -19,8 +19,9 @@ from pytest_k8sha.faults.probes.windows import quantile
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.objective import Objective
-    from pytest_k8sha.faults.probes.outage import Judgement, Outage
+    from pytest_k8sha.faults.probes.outage import Fault, Judgement, Outage
     from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.faults.probes.windows import Window
     from pytest_k8sha.rules.judge import Judge
 
 WINDOWS_KEPT = 200
@@ -98,12 +99,13 @@ def summary(
 ) -> dict[str, Any]:
     """Returns the plain data from which the report draws the probe's timeline."""
     began = outage.began
-    reached = max((s.done or s.scheduled for s in outage.samples), default=began)
+    ends = [sample.done or sample.scheduled for sample in outage.samples]
+    reached = max(ends, default=began)
 
-    def at(moment: float | None) -> float | None:
-        if moment is None or not math.isfinite(moment):
-            return None
-        return round(moment - began, 4)
+    outcomes = {str(outcome): count for outcome, count in outage.outcomes.most_common()}
+    faults = [_fault(fault, began) for fault in outage.faults]
+    longest_first = sorted(outage.windows, key=lambda window: -window.duration.lo)
+    windows = [_window(window, began) for window in longest_first[:WINDOWS_KEPT]]
 
     return {
         "subject": subject,
@@ -113,49 +115,71 @@ def summary(
         "started": probe.started,
         "seconds": round(reached - began, 4),
         "samples": len(outage.samples),
-        "outcomes": {str(outcome): count for outcome, count in outage.outcomes.most_common()},
+        "outcomes": outcomes,
         "instances": dict(outage.instances.most_common(INSTANCES_KEPT)),
         "broken": outage.broken,
-        "faults": [
-            {"name": f.name, "start": at(f.start), "end": at(f.end), "undone": at(f.undone)}
-            for f in outage.faults
-        ],
-        "windows": [
-            {
-                "start": [at(w.start.lo), at(w.start.hi)],
-                "end": [at(w.end.lo), at(w.end.hi)],
-                "lo": _json_number(w.duration.lo),
-                "hi": _json_number(w.duration.hi),
-                "failures": w.failures,
-                "said": w.words + (f": {w.detail}" if w.detail else ""),
-            }
-            for w in sorted(outage.windows, key=lambda w: -w.duration.lo)[:WINDOWS_KEPT]
-        ],
+        "faults": faults,
+        "windows": windows,
         "windows_all": len(outage.windows),
-        "figures": {
-            "downtime": _pair(outage.total),
-            "longest": _pair(outage.longest),
-            **({"recovery": _pair(outage.recovery)} if outage.recovery else {}),
-            **({"budget": _pair(outage.budget_used)} if outage.budget_used else {}),
-            "error_rate": _pair(outage.error_rate),
-            **{f"p{share * 100:g}": _pair(outage.latency(share)) for share in (0.5, 0.99, 0.999)},
-        },
-        "objective": [
-            {
-                "text": j.clause.text,
-                "figure": j.clause.figure,
-                "limit": j.clause.limit,
-                "unit": j.clause.unit,
-                "lo": _json_number(j.value.lo),
-                "hi": _json_number(j.value.hi),
-                "verdict": str(j.verdict),
-                "reason": j.reason,
-            }
-            for j in judgements
-        ],
+        "figures": _figures(outage),
+        "objective": [_clause(judgement) for judgement in judgements],
         "strip": _strip(outage.samples, began, reached, 1 / probe.rate),
         "file": str(probe.path) if probe.path else "",
         "digest": probe.digest,
+    }
+
+
+def _since(began: float, moment: float | None) -> float | None:
+    """Returns the seconds since the probe began; None for a moment that never came, since JSON has no infinity."""
+    if moment is None or not math.isfinite(moment):
+        return None
+    return round(moment - began, 4)
+
+
+def _fault(fault: Fault, began: float) -> dict[str, Any]:
+    return {
+        "name": fault.name,
+        "start": _since(began, fault.start),
+        "end": _since(began, fault.end),
+        "undone": _since(began, fault.undone),
+    }
+
+
+def _window(window: Window, began: float) -> dict[str, Any]:
+    description = f"{window.words}: {window.detail}" if window.detail else window.words
+    return {
+        "start": [_since(began, window.start.lo), _since(began, window.start.hi)],
+        "end": [_since(began, window.end.lo), _since(began, window.end.hi)],
+        "lo": _json_number(window.duration.lo),
+        "hi": _json_number(window.duration.hi),
+        "failures": window.failures,
+        "said": description,
+    }
+
+
+def _figures(outage: Outage) -> dict[str, Any]:
+    figures = {"downtime": _pair(outage.total), "longest": _pair(outage.longest)}
+    if outage.recovery:
+        figures["recovery"] = _pair(outage.recovery)
+    if outage.budget_used:
+        figures["budget"] = _pair(outage.budget_used)
+
+    figures["error_rate"] = _pair(outage.error_rate)
+    for share in (0.5, 0.99, 0.999):
+        figures[f"p{share * 100:g}"] = _pair(outage.latency(share))
+    return figures
+
+
+def _clause(judgement: Judgement) -> dict[str, Any]:
+    return {
+        "text": judgement.clause.text,
+        "figure": judgement.clause.figure,
+        "limit": judgement.clause.limit,
+        "unit": judgement.clause.unit,
+        "lo": _json_number(judgement.value.lo),
+        "hi": _json_number(judgement.value.hi),
+        "verdict": str(judgement.verdict),
+        "reason": judgement.reason,
     }
 
 

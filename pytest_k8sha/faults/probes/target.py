@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import SplitResult, parse_qs, urlsplit
 
 from pytest_k8sha.core.errors import UsageError
 
@@ -73,41 +73,9 @@ class Target:
         yield self.describe()
 
     def describe(self) -> dict[str, Any]:
-        """The target as plain data."""
-        try:
-            parts = urlsplit(self.url)
-            port = parts.port
-        except ValueError as error:
-            raise UsageError(
-                f"the probe's target cannot be parsed ({error})", value=self.url
-            ) from error
-
-        if parts.scheme not in _SCHEMES:
-            raise UsageError(
-                "unknown kind of probe target",
-                value=self.url,
-                allowed=[f"{s}://…" for s in _SCHEMES],
-            )
-        if not parts.hostname:
-            raise UsageError("the probe's target names no host", value=self.url)
-
-        port = _PORTS.get(parts.scheme) if port is None else port
-        if not port:
-            raise UsageError(
-                "the probe's target names no port", value=self.url, remedy="tcp://HOST:PORT"
-            )
-        if self.ca and not self.ca.is_file():
-            raise UsageError("the probe's CA file does not exist", value=str(self.ca))
-        if self.held and parts.scheme not in {"http", "https"}:
-            raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
-        if (
-            self.instance
-            and self.instance != "body"
-            and self.instance.partition(":")[0] not in {"header", "json"}
-        ):
-            raise UsageError(
-                "unknown source of the instance", value=self.instance, allowed=_INSTANCE
-            )
+        """Returns the target as plain data. Raises `UsageError` if it is invalid."""
+        parts, port = self._parse()
+        self._validate_options(parts.scheme)
 
         config = {
             "kind": parts.scheme,
@@ -117,26 +85,69 @@ class Target:
             "expect": self.expect,
         }
         if parts.scheme == "tcp":
-            return {**config, "send": self.send}
+            return config | {"send": self.send}
         if parts.scheme == "dns":
-            name = parts.path.strip("/")
-            if not name:
-                raise UsageError(
-                    "a DNS target needs a name to look up",
-                    value=self.url,
-                    remedy="dns://SERVER/NAME",
-                )
-            if not _is_valid_dns_name(name):
-                raise UsageError("this is not a valid DNS name", value=name)
+            return config | self._dns_question(parts)
+        return config | self._http_request(parts)
 
-            kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
-            if kind not in {"A", "AAAA"}:
-                raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
-            return {**config, "question": name, "type": kind}
+    def _parse(self) -> tuple[SplitResult, int]:
+        try:
+            parts = urlsplit(self.url)
+            port = parts.port
+        except ValueError as error:
+            raise UsageError(
+                f"the probe's target cannot be parsed ({error})", value=self.url
+            ) from error
 
-        return config | {
+        if parts.scheme not in _SCHEMES:
+            allowed = [f"{scheme}://…" for scheme in _SCHEMES]
+            raise UsageError("unknown kind of probe target", value=self.url, allowed=allowed)
+        if not parts.hostname:
+            raise UsageError("the probe's target names no host", value=self.url)
+
+        if port is None:
+            port = _PORTS.get(parts.scheme)
+        if not port:
+            raise UsageError(
+                "the probe's target names no port", value=self.url, remedy="tcp://HOST:PORT"
+            )
+        return parts, port
+
+    def _validate_options(self, scheme: str) -> None:
+        if self.ca and not self.ca.is_file():
+            raise UsageError("the probe's CA file does not exist", value=str(self.ca))
+        if self.held and scheme not in {"http", "https"}:
+            raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
+
+        if not self.instance or self.instance == "body":
+            return
+        if self.instance.partition(":")[0] not in {"header", "json"}:
+            raise UsageError(
+                "unknown source of the instance", value=self.instance, allowed=_INSTANCE
+            )
+
+    def _dns_question(self, parts: SplitResult) -> dict[str, Any]:
+        name = parts.path.strip("/")
+        if not name:
+            raise UsageError(
+                "a DNS target needs a name to look up", value=self.url, remedy="dns://SERVER/NAME"
+            )
+        if not _is_valid_dns_name(name):
+            raise UsageError("this is not a valid DNS name", value=name)
+
+        kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
+        if kind not in {"A", "AAAA"}:
+            raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
+        return {"question": name, "type": kind}
+
+    def _http_request(self, parts: SplitResult) -> dict[str, Any]:
+        path = parts.path or "/"
+        if parts.query:
+            path = f"{path}?{parts.query}"
+
+        return {
             "method": self.method,
-            "path": (parts.path or "/") + (f"?{parts.query}" if parts.query else ""),
+            "path": path,
             "host_header": parts.netloc.rpartition("@")[2],
             "headers": dict(self.headers),
             "status": list(self.status),

@@ -78,6 +78,7 @@ class Pod:
     def _set_rules(
         self, faults: list[Fault], queued: list[OpenConnection], *, everything: bool
     ) -> None:
+        """Replaces the pod's iptables rules for each IP version."""
         queue = min(self._ports.values())
         if queued and not self._queue:
             with self.network.entered():
@@ -86,27 +87,27 @@ class Pod:
         for version, port in self._ports.items():
             # Without --syn, a connection that the kernel has not tracked so far would be redirected, and reset.
             redirect = f"--syn -j REDIRECT --to-ports {port}"
-            targets = [
-                (f, (ip, to)) for f in faults for ip, to in f.addresses if _version(ip) == version
-            ]
-            nat = [
-                f"{_to(address)} {'-j RETURN' if f.action == 'refuse' else redirect}"
-                for f, address in targets
-            ]
-            nat += [f"! -o lo {redirect}"] if everything else []
+            nat = []
+            filters = []
+            refusals = []
+            for fault, address in _targets(faults, version):
+                if fault.action == "refuse":
+                    nat.append(f"{_to(address)} -j RETURN")
+                    filters.append(f"{_to(address)} -j REJECT --reject-with tcp-reset")
+                    refusals.append((fault, address, 0))
+                else:
+                    nat.append(f"{_to(address)} {redirect}")
+
+            if everything:
+                nat.append(f"! -o lo {redirect}")
             # The kernel translates the addresses of proxied connections only while such a rule exists.
             nat.append(f"{_to((_LOOPBACK[version], port))} {redirect}")
-            refusals = [
-                (fault, address, 0) for fault, address in targets if fault.action == "refuse"
-            ]
-            filters = [
-                f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals
-            ]
-            filters += [
-                f"{_to(c.destination)} --sport {c.port} -j NFQUEUE --queue-num {queue} --queue-bypass"
-                for c in queued
-                if _version(c.destination[0]) == version
-            ]
+
+            for connection in queued:
+                if _version(connection.destination[0]) == version:
+                    packets = f"{_to(connection.destination)} --sport {connection.port}"
+                    filters.append(f"{packets} -j NFQUEUE --queue-num {queue} --queue-bypass")
+
             self.network.set_rules(version, nat, filters)
             self._refusals[version] = refusals
 
@@ -161,3 +162,13 @@ def _to(address: Address) -> str:
     return f"-d {ipaddress.ip_address(address[0])}" + (
         f" --dport {address[1]:d}" if address[1] else ""
     )
+
+
+def _targets(faults: list[Fault], version: int) -> list[tuple[Fault, tuple[str, int]]]:
+    """Returns each fault with each of its addresses of an IP version."""
+    targets = []
+    for fault in faults:
+        for ip, port in fault.addresses:
+            if _version(ip) == version:
+                targets.append((fault, (ip, port)))
+    return targets
