@@ -201,8 +201,8 @@ def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
                 ipv6.append(network)
 
     # collapse_addresses takes only one IP version at a time.
-    for network in (*collapse_addresses(ipv4), *collapse_addresses(ipv6)):
-        yield AddressRange("pods", str(network), "podCIDRs of the nodes", fallback=True)
+    for merged in (*collapse_addresses(ipv4), *collapse_addresses(ipv6)):
+        yield AddressRange("pods", str(merged), "podCIDRs of the nodes", fallback=True)
 
 
 def overlaps_within(ranges: Sequence[AddressRange]) -> list[tuple[AddressRange, AddressRange]]:

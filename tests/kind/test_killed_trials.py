@@ -57,8 +57,8 @@ print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 
 SNAPSHOT = f"""{HEAD}
 from pytest_k8sha.disaster_recovery.backup.plan import VolumePlan
-from pytest_k8sha.suites.restore import volume_snapshots
-volume_snapshots.attempt(cluster, VolumePlan(namespace=space, claim="photos-killed"))
+from pytest_k8sha.systems.csi_snapshots import trial_restore
+trial_restore.attempt(cluster, VolumePlan(namespace=space, claim="photos-killed"))
 """
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 PROVIDER = '''
 import json, pathlib
 from pydantic import BaseModel, ConfigDict
-from pytest_k8sha import _clock, _wait
+from pytest_k8sha.core import clock, wait
 from pytest_k8sha.core.errors import EnvironmentFailure, StartFailed
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.clusters.providers.base import ClusterState
@@ -48,9 +48,9 @@ class Hollow:
         if request.options.how in {"hangs", "slow"}:
             request.progress("this takes for ever")
         if request.options.how == "slow":
-            _clock.pause(3.5)
+            clock.pause(3.5)
         if request.options.how == "hangs":
-            _wait.eventually(LOG.with_name("go-on").exists, timeout=100)
+            wait.eventually(LOG.with_name("go-on").exists, timeout=100)
         kubeconfig = request.place / "kubeconfig"
         kubeconfig.write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "c",
@@ -64,7 +64,7 @@ class Hollow:
     def delete(self, state):
         if state.options.get("clings"):
             LOG.with_name("deleting").touch()
-            _wait.eventually(LOG.with_name("let-go").exists, timeout=100)
+            wait.eventually(LOG.with_name("let-go").exists, timeout=100)
         note(f"delete {state.name}")
         if state.options.get("stays"):
             raise EnvironmentFailure("it would not go")

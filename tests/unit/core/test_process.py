@@ -57,8 +57,8 @@ def test_a_name_with_brackets_is_read(tmp_path: Path) -> None:
 
 FIRST = """
 import json, os, threading
-from pytest_k8sha import _process
-_process.raise_priority()
+from pytest_k8sha.core import processes
+processes.raise_priority()
 told = {"nice": os.getpriority(os.PRIO_PROCESS, 0), "group": open("/proc/self/autogroup").read()}
 later = threading.Thread(target=lambda: told.update(later=os.sched_getscheduler(0)))
 later.start()

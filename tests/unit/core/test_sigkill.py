@@ -41,7 +41,7 @@ def folders(tmp_path, monkeypatch):
 @contextmanager
 def running(code):
     """Runs the code until it has created the file ``ready``."""
-    head = "import signal, sys\nfrom pathlib import Path\nfrom pytest_k8sha import _files, _process, _temporary\n"
+    head = "import signal, sys\nfrom pathlib import Path\nfrom pytest_k8sha.core import files, processes, temporary\n"
     program = processes.start([sys.executable, "-c", head + code], log=Path("log"), detached=True)
     try:
         eventually(Path("ready").exists, what="the program is ready", timeout=60, interval=0.02)
@@ -68,8 +68,8 @@ def running(code):
 )
 def test_descendants_die_and_a_daemon_stays(call, linux):
     """Also a child in a process group of its own, as `timeout` creates it."""
-    patch = "" if linux else "_process.preexec.function = lambda **_: None\n"
-    with running(f"{patch}argv = [sys.executable, '-c', {FAMILY!r}]\n_process.{call}") as parent:
+    patch = "" if linux else "processes.preexec.function = lambda **_: None\n"
+    with running(f"{patch}argv = [sys.executable, '-c', {FAMILY!r}]\nprocesses.{call}") as parent:
         children = [ProcessId.of(child.pid) for child in psutil.Process(parent.pid).children()]
         daemon, *family = map(ProcessId.of, json.loads(Path("ready").read_text()))
     try:
@@ -97,7 +97,7 @@ def recover(*options):
 def test_recover_removes_the_files_of_a_dead_process_only():
     Path("report").write_text("old")
     code = """
-with _temporary.folder() as folder, _files.replacing(Path("report")) as part:
+with temporary.folder() as folder, files.replacing(Path("report")) as part:
     (folder / "key").touch()
     Path("ready").touch()
     signal.pause()

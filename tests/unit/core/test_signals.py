@@ -23,7 +23,7 @@ ALL = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 HEAD = """
 import sys
 from pathlib import Path
-from pytest_k8sha import _process
+from pytest_k8sha.core import processes
 from pytest_k8sha.core.signals import Interruption
 from pytest_k8sha.core.wait import eventually
 
@@ -68,7 +68,7 @@ except KeyboardInterrupt:
 HELPED = """
 with Interruption() as told:
     told.hold()
-    _process.run([sys.executable, "program"], timeout=60)
+    processes.run([sys.executable, "program"], timeout=60)
     Path("undone").touch()
 """
 
@@ -138,7 +138,7 @@ def test_no_package_is_left_half_loaded(tmp_path: Path, number: signal.Signals) 
 def test_an_import_without_end_is_interrupted(tmp_path: Path) -> None:
     """No thread has to wait for a module that waits itself."""
     (tmp_path / "slow.py").write_text(f"{HEAD}Path('begun').touch()\nuntil('never')")
-    text = "from pytest_k8sha import _signals\n_signals.LOADING = 0.2\nwith Interruption():\n    import slow"
+    text = "from pytest_k8sha.core import signals\nsignals.LOADING = 0.2\nwith Interruption():\n    import slow"
     with heeding(signal.SIGHUP):
         child = Child(tmp_path, text)
     child.reaches("begun")
@@ -187,7 +187,9 @@ def test_a_signalled_parent_lets_its_program_end(
     )
     (tmp_path / "program").write_text(HEAD + ending)
     with heeding(signal.SIGHUP):
-        child = Child(tmp_path, f"code, told = _process.interactive({call})\nsys.exit(code + told)")
+        child = Child(
+            tmp_path, f"code, told = processes.interactive({call})\nsys.exit(code + told)"
+        )
     child.reaches("begun")
     reach(child.program.pid, number)
     child.reaches("ending")
