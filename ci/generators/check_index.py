@@ -1,71 +1,138 @@
-"""Generates pytest_k8sha/rules/check_index.json.
+"""Generates the two indexes that let commands start without importing every check.
 
-``ci/docs`` calls it; ``python -m ci.generators.check_index`` writes only that file.
+- pytest_k8sha/rules/check_index.json has the declaration of each check.
+- pytest_k8sha/cli/catalog_index.json has the file and the mutants of each check, and the lint rules.
+
+``ci/docs`` calls it; ``python -m ci.generators.check_index`` writes only these files. With ``--check FILE_NAME`` it
+only compares one of them, for `pytest_k8sha.rules.index_freshness`.
 """
 
 from __future__ import annotations
 
 import json
 import re
+import sys
+from collections.abc import Iterator, Mapping
 from importlib import import_module
 from inspect import signature, unwrap
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.cli import catalog
+from pytest_k8sha.rules import check_index, index_freshness
 from pytest_k8sha.rules.catalogue import ID_PATTERN, spec_of
-from pytest_k8sha.rules.check_index import PATH
 from pytest_k8sha.rules.system_checks import built_in_nodes
-from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
+
+if TYPE_CHECKING:
+    from types import ModuleType
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suites") -> str:
-    """Returns one line for each check that the suites list."""
-    declared, listed = _declared(package), built_in_nodes([suites]).keys()
-    if missing := listed - declared.keys():
-        raise SystemExit(
-            f"{suites} lists checks that no module of {package} declares: {', '.join(sorted(missing))}"
-        )
-    lines = [
-        json.dumps(_entry(*declared[check_id]), ensure_ascii=False) for check_id in sorted(listed)
-    ]
+    """Returns the text of check_index.json: one line for each check that the suites list."""
+    index_freshness.disable()
+
+    declared = _declared_checks(package)
+    listed = built_in_nodes([suites]).keys()
+    missing = ", ".join(sorted(listed - declared.keys()))
+    if missing:
+        raise SystemExit(f"{suites} lists checks that no module of {package} declares: {missing}")
+
+    entries = [_entry(*declared[check_id]) for check_id in sorted(listed)]
+    lines = [json.dumps(entry, ensure_ascii=False) for entry in entries]
     return "[\n" + ",\n".join(lines) + "\n]\n"
 
 
-def _declared(package: Path) -> dict[str, tuple[Any, str]]:
-    """Returns the function of each check, and its ``MODULE:NAME``. Imports only the modules that seem to declare one,
-    because others derive tables from the index that is being replaced."""
+def _declared_checks(package: Path) -> dict[str, tuple[Any, str]]:
+    """Returns the function of each check and its ``MODULE:NAME``, by id."""
     checks: dict[str, tuple[Any, str]] = {}
-    for path in sorted(package.glob("[!_]*/**/*.py")):
-        text = path.read_text("utf-8")
-        if re.search(r"check\(|severity=", text) and (ids := ID_PATTERN.findall(text)):
-            module = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(
-                ".__init__"
-            )
-            for name, value in vars(import_module(module)).items():
-                spec = spec_of(value)
-                if (
-                    spec
-                    and spec.id in ids
-                    and (spec.id not in checks or value.__module__ == module)
-                ):
-                    checks[spec.id] = value, f"{module}:{name}"
+    for module, mentioned_ids in _modules_with_checks(package):
+        for name, value in vars(module).items():
+            spec = spec_of(value)
+            if not spec or spec.id not in mentioned_ids:
+                continue
+
+            # The module that defines a check wins over one that imports it.
+            if spec.id not in checks or value.__module__ == module.__name__:
+                checks[spec.id] = value, f"{module.__name__}:{name}"
     return checks
 
 
+def _modules_with_checks(package: Path) -> Iterator[tuple[ModuleType, list[str]]]:
+    """Imports the modules that seem to declare a check, and yields each with the ids in its source.
+
+    The others are left alone, because some derive tables from the index that is being replaced.
+    """
+    for path in sorted(package.glob("[!_]*/**/*.py")):
+        text = path.read_text("utf-8")
+        ids = ID_PATTERN.findall(text)
+        if ids and re.search(r"check\(|severity=", text):
+            parts = path.relative_to(package.parent).with_suffix("").parts
+            yield import_module(".".join(parts).removesuffix(".__init__")), ids
+
+
 def _entry(test: Any, name: str) -> dict[str, Any]:
-    spec, function = test.__k8sha_check__, unwrap(test)
-    fixtures = [
-        each.name for each in signature(test).parameters.values() if each.default is each.empty
-    ]
-    entry = {**spec.as_dict(), "suite": "", "fixtures": fixtures, "function": name}
-    entry["kind"] = (rule := resource_rule_of(function)) and (rule.api_version, rule.kind)
-    if spec.on_manifests:  # a lambda can be reached only through its check
-        function = function if spec.on_manifests.__name__ == "<lambda>" else spec.on_manifests
-        entry["on_manifests"] = f"{function.__module__}:{function.__name__}"
+    """Returns the entry of one check, without its empty fields."""
+    from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
+
+    spec = test.__k8sha_check__
+    function = unwrap(test)
+
+    # For pytest, a parameter with a default is not a fixture.
+    parameters = signature(test).parameters.values()
+    fixtures = [each.name for each in parameters if each.default is each.empty]
+
+    entry = {**spec.as_dict(), "fixtures": fixtures, "function": name}
+    del entry["suite"]  # it follows from the id
+
+    rule = resource_rule_of(function)
+    if rule:
+        entry["kind"] = [rule.api_version, rule.kind]
+
+    if spec.on_manifests:
+        is_lambda = spec.on_manifests.__name__ == "<lambda>"
+        target = function if is_lambda else spec.on_manifests  # only its check leads to a lambda
+        entry["on_manifests"] = f"{target.__module__}:{target.__name__}"
+
     return {key: value for key, value in entry.items() if value}
 
 
+def generate_catalog() -> str:
+    """Returns the text of catalog_index.json. It is derived from check_index.json, so write that first."""
+    index_freshness.disable()
+    from pytest_k8sha.rules.lint import reference
+
+    catalogue = catalog.read()
+    tables: dict[str, Mapping[str, object]] = {
+        "places": catalogue.places,
+        "mutants": catalogue.mutants,
+        "lint_rules": reference.descriptions(),
+    }
+
+    # One line for each id, so that changes to different checks do not conflict.
+    parts = []
+    for name, table in tables.items():
+        rows = [f'"{key}": {json.dumps(table[key], ensure_ascii=False)}' for key in sorted(table)]
+        parts.append(f'"{name}": {{\n' + ",\n".join(rows) + "\n}")
+    return "{\n" + ",\n".join(parts) + "\n}\n"
+
+
+def main(arguments: list[str]) -> int:
+    generators = {check_index.PATH: generate, catalog.INDEX: generate_catalog}
+    if not arguments:
+        for path, generator in generators.items():
+            path.write_text(generator(), "utf-8")
+            check_index.bundled_checks.cache_clear()
+        return 0
+
+    for path, generator in generators.items():
+        if arguments == ["--check", path.name]:
+            is_current = path.read_text("utf-8") == generator()
+            return 0 if is_current else index_freshness.STALE
+
+    raise SystemExit(__doc__)
+
+
 if __name__ == "__main__":
-    PATH.write_text(generate())
+    sys.exit(main(sys.argv[1:]))

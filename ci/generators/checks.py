@@ -1,10 +1,8 @@
-"""Generates docs/checks.md, docs/matrix.md and the index of `k8sha catalog` from the checks."""
+"""Generates docs/checks.md and docs/matrix.md from the checks."""
 
 from __future__ import annotations
 
 import inspect
-import json
-from collections.abc import Mapping
 from itertools import groupby
 from pathlib import Path
 from pkgutil import resolve_name
@@ -13,7 +11,6 @@ from typing import Any
 from pytest_k8sha.cli import catalog
 from pytest_k8sha.rules import check_index, mutants
 from pytest_k8sha.rules.catalogue import Catalogue
-from pytest_k8sha.rules.lint import reference
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -88,20 +85,3 @@ def matrix_page() -> str:
         names = sorted(mutant.name for mutant in known if check in mutant.checks)
         lines.append(f"| {check} | {spec.title} | {', '.join(names)} |")
     return "\n".join(lines) + "\n"
-
-
-def catalog_index() -> str:
-    """Returns what `k8sha catalog` and `k8sha explain` would otherwise import the checks and the linter for."""
-    catalogue = catalog.read()
-    tables: dict[str, Mapping[str, Any]] = {
-        "places": catalogue.places,
-        "mutants": catalogue.mutants,
-        "lint_rules": reference.descriptions(),
-    }
-    parts = []
-    for name, table in tables.items():  # one line for each id
-        rows = ",\n".join(
-            f'"{key}": {json.dumps(table[key], ensure_ascii=False)}' for key in sorted(table)
-        )
-        parts.append(f'"{name}": {{\n{rows}\n}}')
-    return "{\n" + ",\n".join(parts) + "\n}\n"

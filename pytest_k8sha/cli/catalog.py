@@ -11,6 +11,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.registry import has_third_party_systems, systems
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import index_freshness
 from pytest_k8sha.rules.catalogue import Catalogue
 from pytest_k8sha.rules.check_index import bundled_checks
 
@@ -58,6 +59,8 @@ def index() -> dict[str, Any] | None:
     """Returns the content of `INDEX`, or None if a third-party system can add to it."""
     if has_third_party_systems():
         return None
+
+    index_freshness.require_current(INDEX)
     index: dict[str, Any] = json.loads(INDEX.read_bytes())
     return index
 
