@@ -11,9 +11,8 @@ If you move or rename something, add a row to its table. The names in the tables
 code knows about earlier names: only `pytest_k8sha` itself imports this package, to call `install`.
 """
 
-from pytest_k8sha._compat.attributes import IMPORTED_NAMES
 from pytest_k8sha._compat.deprecation import PACKAGE
 from pytest_k8sha._compat.finder import current_name, install
 from pytest_k8sha._compat.modules import MODULES, PREFIXES
 
-__all__ = ["IMPORTED_NAMES", "MODULES", "PACKAGE", "PREFIXES", "current_name", "install"]
+__all__ = ["MODULES", "PACKAGE", "PREFIXES", "current_name", "install"]

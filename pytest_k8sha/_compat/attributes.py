@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha._compat.deprecation import PACKAGE, public_name, warn
-from pytest_k8sha._compat.modules import MODULES, PREFIXES
 from pytest_k8sha._compat.names import NAMES
 
 if TYPE_CHECKING:
@@ -21,8 +20,7 @@ IMPORTED_NAMES = json.loads(Path(__file__).with_name("imported_names.json").read
 def add_earlier_names(module: ModuleType, name: str) -> None:
     """Makes a module resolve the names that it had in earlier releases. ``name`` omits the package prefix."""
     earlier_names = _earlier_names(name)
-    is_package = "__path__" in vars(module)
-    if not earlier_names and not is_package:
+    if not earlier_names:
         return
 
     own_getattr = vars(module).get("__getattr__")
@@ -30,12 +28,6 @@ def add_earlier_names(module: ModuleType, name: str) -> None:
     def resolve(attribute: str) -> object:
         if attribute in earlier_names:
             return _replacement(module, f"{module.__name__}.{attribute}", earlier_names[attribute])
-
-        # A program may use a module without importing it, as in `pytest_k8sha.errors.ApiError`.
-        submodule = f"{module.__name__}.{attribute}".removeprefix(PACKAGE)
-        if is_package and (submodule in MODULES or submodule in PREFIXES):
-            return import_module(PACKAGE + submodule)
-
         if own_getattr:
             return own_getattr(attribute)
         raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")

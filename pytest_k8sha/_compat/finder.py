@@ -17,12 +17,27 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha._compat import attributes, members
 from pytest_k8sha._compat.deprecation import PACKAGE, public_name, warn
 from pytest_k8sha._compat.modules import MODULES, PREFIXES
 
 if TYPE_CHECKING:
     from types import CodeType, ModuleType
+
+WITHOUT_ROWS = {
+    # What every pytest run imports. If it does not use the plugin, it should not pay for loading the large tables.
+    "pytest_k8sha",
+    "plugin",
+    "plugin.fixtures",
+    "plugin.hookspecs",
+    "plugin.options",
+    "plugin.whatif_options",
+    # The tables themselves.
+    "_compat.attributes",
+    "_compat.members",
+    "_compat.names",
+    "_compat.parameters",
+}
+"""The modules that have no earlier attributes, members or parameters. A test compares this with the tables."""
 
 
 def install(package: ModuleType) -> None:
@@ -196,15 +211,41 @@ def _extend(module: ModuleType) -> None:
     """Gives a module that has run its earlier names, members and parameters."""
     name = module.__name__.removeprefix(PACKAGE)
     _add_earlier_names(module, name)
-    members.restore(module, name)
+    if name in WITHOUT_ROWS:
+        return
+
+    from pytest_k8sha._compat.members import restore
+
+    restore(module, name)
     if name == "core.registry":
         _systems().read_earlier_files(module)
 
 
 def _add_earlier_names(module: ModuleType, name: str) -> None:
+    """Gives a module a ``__getattr__``. Each step falls back on the function that the step before it has set."""
     if name.startswith("systems."):
         _systems().add_earlier_names(module, name)
-    attributes.add_earlier_names(module, name)
+    if "__path__" in vars(module):
+        _add_earlier_submodules(module)
+    if name not in WITHOUT_ROWS:
+        from pytest_k8sha._compat.attributes import add_earlier_names
+
+        add_earlier_names(module, name)
+
+
+def _add_earlier_submodules(package: ModuleType) -> None:
+    """Lets a program use an earlier module without importing it, as in ``pytest_k8sha.errors.ApiError``."""
+    own_getattr = vars(package).get("__getattr__")
+
+    def resolve(attribute: str) -> object:
+        submodule = f"{package.__name__}.{attribute}".removeprefix(PACKAGE)
+        if submodule in MODULES or submodule in PREFIXES:
+            return import_module(PACKAGE + submodule)
+        if own_getattr:
+            return own_getattr(attribute)
+        raise AttributeError(f"module {package.__name__!r} has no attribute {attribute!r}")
+
+    vars(package)["__getattr__"] = resolve
 
 
 def _systems() -> ModuleType:

@@ -56,23 +56,23 @@ def test_nothing_heavy_is_imported(tmp_path: Path, args: tuple[str, ...]) -> Non
             ".plugin.activation",
             ".plugin.xdist",
             ".plugin.xdist_files",
+            "._compat.attributes",
             "._compat.members",
+            "._compat.names",
             "._compat.parameters",
         }
         public = {
             "",
             "._compat",
-            "._compat.attributes",
             "._compat.deprecation",
             "._compat.finder",
             "._compat.modules",
-            "._compat.names",
             ".plugin",
             ".plugin.fixtures",
             ".plugin.hookspecs",
             ".plugin.options",
             ".plugin.whatif_options",
-            *xdist,
+            *(xdist if args else ()),
         }
         assert own <= {f"pytest_k8sha{name}" for name in public}
 

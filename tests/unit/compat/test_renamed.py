@@ -10,8 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha._compat import IMPORTED_NAMES, MODULES, PACKAGE, PREFIXES, current_name
+from pytest_k8sha._compat import MODULES, PACKAGE, PREFIXES, current_name
+from pytest_k8sha._compat.attributes import IMPORTED_NAMES
+from pytest_k8sha._compat.finder import WITHOUT_ROWS
+from pytest_k8sha._compat.members import MEMBERS
 from pytest_k8sha._compat.names import NAMES
+from pytest_k8sha._compat.parameters import PARAMETERS
 from pytest_k8sha.core import processes
 from tests.unit.compat.test_surface import holds, missing
 
@@ -20,6 +24,11 @@ def test_renamed_names_import() -> None:
     """Each entry of the table leads to a value."""
     paths = [f"{PACKAGE}{module}:{name}" for module, names in NAMES.items() for name in names]
     holds(filter(None, map(missing, paths)))
+
+
+def test_no_row_is_skipped() -> None:
+    """If you add a row for a module of `WITHOUT_ROWS`, remove the module from that set."""
+    assert WITHOUT_ROWS & {*NAMES, *IMPORTED_NAMES, *MEMBERS, *PARAMETERS} == set()
 
 
 def test_moved_modules_import() -> None:

@@ -8,7 +8,8 @@ import pytest
 
 from ci.generators import api
 from pytest_k8sha import Judge, Verdict
-from pytest_k8sha._compat import IMPORTED_NAMES, PACKAGE, current_name
+from pytest_k8sha._compat import PACKAGE, current_name
+from pytest_k8sha._compat.attributes import IMPORTED_NAMES
 from pytest_k8sha._compat.members import MEMBERS
 from pytest_k8sha._compat.names import NAMES
 from pytest_k8sha.core import processes
