@@ -12,8 +12,8 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.workloads import node_autoscalers, node_lifecycle, spread
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from pytest_k8sha.systems.cluster_autoscaler import node_groups as cluster_autoscaler
-from pytest_k8sha.systems.karpenter import node_pools as karpenter
+from pytest_k8sha.systems.cluster_autoscaler import node_autoscalers as cluster_autoscaler
+from pytest_k8sha.systems.karpenter import node_autoscalers as karpenter
 from tests.unit.rules.workloads.test_spread import MINE, anti, constraint
 from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, service, thing, workload
 
