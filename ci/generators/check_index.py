@@ -31,7 +31,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suites") -> str:
     """Returns the text of check_index.json: one line for each check that the suites list."""
-    index_freshness.disable()
+    _allow_outdated_indexes()
 
     declared = _declared_checks(package)
     listed = built_in_nodes([suites]).keys()
@@ -42,6 +42,10 @@ def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suite
     entries = [_entry(*declared[check_id]) for check_id in sorted(listed)]
     lines = [json.dumps(entry, ensure_ascii=False) for entry in entries]
     return "[\n" + ",\n".join(lines) + "\n]\n"
+
+
+def _allow_outdated_indexes() -> None:
+    index_freshness.EXEMPT.update([check_index.PATH, catalog.INDEX])
 
 
 def _declared_checks(package: Path) -> dict[str, tuple[Any, str]]:
@@ -100,7 +104,7 @@ def _entry(test: Any, name: str) -> dict[str, Any]:
 
 def generate_catalog() -> str:
     """Returns the text of catalog_index.json. It is derived from check_index.json, so write that first."""
-    index_freshness.disable()
+    _allow_outdated_indexes()
     from pytest_k8sha.rules.lint import reference
 
     catalogue = catalog.read()

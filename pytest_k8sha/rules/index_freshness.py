@@ -26,18 +26,13 @@ _SOURCE_FOLDERS = ("pytest_k8sha", "suites", "fixtures/mutants")
 _SOURCE_SUFFIXES = (".py", ".yaml", "_index.json")
 _TIMEOUT = 300.0
 
-_is_enabled = True
-
-
-def disable() -> None:
-    """Turns the verification off in this process. The generator imports modules that read the outdated index."""
-    global _is_enabled
-    _is_enabled = False
+EXEMPT: set[Path] = set()
+"""The indexes that this process is generating. The generator imports modules that read the outdated ones."""
 
 
 def require_current(index: Path) -> None:
     """Raises `EnvironmentFailure` if this is a checkout, and the generator would write another ``index``."""
-    if not _is_enabled or not (ROOT / GENERATOR).exists():
+    if index in EXEMPT or not (ROOT / GENERATOR).exists():
         return
 
     problem = _problem_with(index)

@@ -31,12 +31,13 @@ PROGRAM = """
 import json
 from pathlib import Path
 from ci.generators.check_index import generate
-from pytest_k8sha.rules import check_index
+from pytest_k8sha.rules import check_index, index_freshness
 
 # What ci/docs does, for a folder of suites that has only the new check.
 entries = json.loads(check_index.PATH.read_text()) + json.loads(generate(Path("project"), Path("suites")))
 check_index.PATH = Path("index.json")
 check_index.PATH.write_text(json.dumps(entries))
+index_freshness.EXEMPT.add(check_index.PATH)
 
 from click.testing import CliRunner
 from pytest_k8sha.cli.app import app

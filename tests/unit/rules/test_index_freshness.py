@@ -36,7 +36,6 @@ def checkout(tmp_path, monkeypatch):
     (tmp_path / "pytest_k8sha/check.py").write_text("SEVERITY = 'low'")
     (tmp_path / "pytest_k8sha/check_index.json").write_text("low")
     monkeypatch.setattr(index_freshness, "ROOT", tmp_path)
-    monkeypatch.setattr(index_freshness, "_is_enabled", True)
     yield tmp_path
     new_process()
 
