@@ -218,7 +218,7 @@ def _unique(
 
 
 def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
-    """Yields labels that the selector matches, then a variant for each label in its expressions, matching or not."""
+    """Yields labels that the selector matches, then variants for the values of its expressions, matching or not."""
     if selector is None:
         yield {}
         return
@@ -233,6 +233,14 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
     for expression in expressions:
         for value in expression.values or ["any"]:
             yield {**labels, expression.key: value}
+
+    # The selectors at the two ends of a connection may agree only in later values of several labels.
+    choices = {
+        e.key: e.values for e in expressions if e.operator == "In" and e.values and e.values[1:]
+    }
+    if len(choices) > 1:
+        for values in product(*choices.values()):
+            yield labels | dict(zip(choices, values, strict=True))
 
 
 def _with_labels(endpoint: Place, labels: LabelSet) -> Place:

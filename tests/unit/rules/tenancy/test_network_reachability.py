@@ -338,3 +338,21 @@ def test_a_missing_default_deny_and_a_wide_rule_are_both_reported() -> None:
     assert "spec.ingress[0]" not in admitted.remedy
     after = judged(connections(wide, closed, policy("shop", "deny", **ISOLATED)))
     assert [finding for finding in after.findings if finding.is_failed] == [admitted]
+
+
+def test_a_new_pod_may_need_a_later_value_of_several_labels() -> None:
+    """Only a pod with zone=shared and tier=shared may both leave the shop and enter the bank."""
+
+    def selector(first_value):
+        values = [first_value, "shared"]
+        expressions = [{"key": key, "operator": "In", "values": values} for key in ("zone", "tier")]
+        return {"matchExpressions": expressions}
+
+    admitted = {"namespaceSelector": {}, "podSelector": selector("bank")}
+    found = connections(
+        policy("shop", "deny", podSelector={}, policyTypes=["Ingress", "Egress"]),
+        policy("shop", "out", podSelector=selector("shop"), policyTypes=["Egress"], egress=[{}]),
+        policy("bank", "in", **ISOLATED, ingress=[{"from": [admitted]}]),
+    )
+
+    assert len(failures(found)) == 1
