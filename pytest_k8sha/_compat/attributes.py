@@ -27,7 +27,7 @@ def add_earlier_names(module: ModuleType, name: str) -> None:
 
     def resolve(attribute: str) -> object:
         if attribute in earlier_names:
-            return _replacement(module, f"{module.__name__}.{attribute}", earlier_names[attribute])
+            return _replacement(module, attribute)
         if own_getattr:
             return own_getattr(attribute)
         raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
@@ -39,19 +39,29 @@ def _earlier_names(name: str) -> dict[str, str]:
     return {**IMPORTED_NAMES.get(name, {}), **NAMES.get(name, {})}
 
 
-def _replacement(module: ModuleType, earlier: str, entry: str) -> object:
-    """Returns the value of a table entry: ``NAME`` in the same module, ``MODULE:NAME``, or ``MODULE:`` itself."""
-    other_module, _, attribute = entry.rpartition(":")
-    source = import_module(PACKAGE + other_module) if other_module else module
-    source_name = source.__name__.removeprefix(PACKAGE)
-    if not attribute:
-        warn(earlier, public_name(source_name))
-        return source
+def locate(module: ModuleType, attribute: str) -> tuple[ModuleType, str]:
+    """Returns the module and the name that an attribute has today. The name is empty if it has become that module.
 
-    # The name may have moved again. The warning names the last place.
-    next_entry = _earlier_names(source_name).get(attribute)
-    if next_entry and attribute not in vars(source):
-        return _replacement(source, earlier, next_entry)
+    A row can lead to a name that has moved again.
+    """
+    while attribute and attribute not in vars(module):
+        entry = _earlier_names(module.__name__.removeprefix(PACKAGE)).get(attribute)
+        if not entry:
+            break
 
-    warn(earlier, public_name(f"{source_name}.{attribute}"))
-    return getattr(source, attribute)
+        # `NAME` in the same module, `MODULE:NAME`, or `MODULE:` for the module itself.
+        other_module, _, attribute = entry.rpartition(":")
+        if other_module:
+            module = import_module(PACKAGE + other_module)
+    return module, attribute
+
+
+def _replacement(module: ModuleType, earlier: str) -> object:
+    """Warns about an earlier name of a module, and returns its value."""
+    source, attribute = locate(module, earlier)
+    current = source.__name__.removeprefix(PACKAGE)
+    if attribute:
+        current = f"{current}.{attribute}"
+
+    warn(f"{module.__name__}.{earlier}", public_name(current))
+    return getattr(source, attribute) if attribute else source

@@ -8,6 +8,7 @@ from importlib import import_module
 from types import FunctionType, ModuleType
 from typing import Any
 
+from pytest_k8sha._compat.attributes import locate
 from pytest_k8sha._compat.deprecation import warn
 from pytest_k8sha._compat.parameters import PARAMETERS
 
@@ -123,10 +124,16 @@ def restore(module: ModuleType, name: str) -> None:
 
 
 def _owner(module: ModuleType, path: str) -> tuple[Any, str]:
-    """Returns the class or module that has ``Class.member`` or ``function``, and the name in it."""
+    """Returns the class or module that has ``Class.member`` or ``function``, and the name in it.
+
+    The class or function may itself have been renamed since the row was written.
+    """
     class_name, _, member = path.rpartition(".")
-    owner = getattr(module, class_name) if class_name else module
-    return owner, member
+    if not class_name:
+        return locate(module, member)
+
+    module, class_name = locate(module, class_name)
+    return getattr(module, class_name), member
 
 
 def _restore_member(module: ModuleType, path: str, current: str) -> None:

@@ -12,6 +12,7 @@ from pytest_k8sha._compat import PACKAGE, current_name
 from pytest_k8sha._compat.attributes import IMPORTED_NAMES
 from pytest_k8sha._compat.members import MEMBERS
 from pytest_k8sha._compat.names import NAMES
+from pytest_k8sha._compat.parameters import PARAMETERS
 from pytest_k8sha.core import processes
 from tests.child import LIGHT
 
@@ -184,3 +185,12 @@ def test_no_offered_name_warns(tmp_path):
     lines = [f"from {module} import {name}" for module, name in api.offered()]
     done = _python(tmp_path, lines, "-Walways")
     assert [line for line in done.stderr.splitlines() if PACKAGE in line] == []
+
+
+def test_applying_the_tables_does_not_warn(tmp_path):
+    """Importing a current module is silent, also if a row names a function or class that has been renamed since."""
+    modules = sorted(name for name in {*MEMBERS, *PARAMETERS} if not name.startswith("_compat."))
+    done = _python(tmp_path, [f"import {PACKAGE}{name}" for name in modules], "-Walways")
+    assert [
+        line for line in done.stderr.splitlines() if "is deprecated" in line and PACKAGE in line
+    ] == []
