@@ -90,10 +90,10 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             pool.map(lambda question: _ask_read_only_port(question[2], question[3]), questions)
         )
 
-    for (tenant, source_node, _, node), (answer, problem) in zip(questions, answers, strict=True):
+    for (tenant, source_node, _, node), answer in zip(questions, answers, strict=True):
         scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
         subject = f"a pod of {tenant} on {source_node} asks the kubelet of {node}"
-        _judge_port(scoped, subject, answer, problem, name=f"{tenant} -> {node}")
+        _judge_port(scoped, subject, answer, name=f"{tenant} -> {node}")
 
 
 def _reaches_own_kubelet(agent: Agent, home: Address) -> bool:
@@ -103,11 +103,12 @@ def _reaches_own_kubelet(agent: Agent, home: Address) -> bool:
     )
 
 
-def _ask_read_only_port(agent: Agent, node: Address) -> tuple[str, str]:
+def _ask_read_only_port(agent: Agent, node: Address) -> tuple[str, str] | Exception:
+    """Like `_ask`, but returns the error if the probe pod itself cannot be queried."""
     try:
         return _ask(agent, node, READ_ONLY)
     except (RequestError, ValueError) as error:
-        return "", f"it could not be queried: {error}"
+        return error
 
 
 def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
@@ -118,7 +119,15 @@ def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
     return (responses[0] if responses else ""), (errors[0] if errors else "")
 
 
-def _judge_port(judge: Judge, subject: str, answer: str, problem: str, *, name: str = "") -> None:
+def _judge_port(
+    judge: Judge, subject: str, result: tuple[str, str] | Exception, *, name: str = ""
+) -> None:
+    # A refusal or a timeout on the way to the probe pod says nothing about the kubelet's port.
+    if isinstance(result, Exception):
+        judge.inconclusive(subject, f"the probe pod could not be queried: {result}")
+        return
+
+    answer, problem = result
     if answer:
         observation = f"port {READ_ONLY} is open without credentials and answers {answer[:80]!r}"
         judge.failed(subject, seen=observation, name=name, code="read-only-port-open")
