@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.failover.scenarios.trial import Trial
     from pytest_k8sha.extension import Judge
     from pytest_k8sha.faults.probes.outage import Fault
+    from pytest_k8sha.systems.alertmanager.client import Rule, Silence
 
 ALERT_CONTROLS = [
     "SOC2:CC7.2",
@@ -159,8 +161,11 @@ def _report_missing_notification(
     ],
 )
 def check_alert_rules(failover: DrillEnvironment, alerts: Alerts, judge: Judge) -> None:
-    """The check fails when an alert has no rule, its rule fails or waits too long, or the alert is
-    silenced.
+    """The check fails when Prometheus has no Alertmanager, and when an alert of the failover plan
+    has no rule, its rule fails, its `for` is longer than `fires`, or a silence matches it.
+
+    It is inconclusive if the rule has not been evaluated yet, or if the labels in the plan do not
+    show whether a silence matches.
     """
     if alerts.prometheus is None:
         raise NotEvaluated("the plan has no Prometheus URL", remedy="alerts.prometheus: URL")
@@ -177,71 +182,80 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
     rules = source.rules()
     silences = source.silences()
     receivers = source.receivers()
-    summary = f"sends to {', '.join(receivers) or 'no Alertmanager'}"
-    remedy = "name one under alerting.alertmanagers"
     judge.that(
         bool(receivers),
         ObjectRef.for_name("Prometheus"),
-        seen=summary,
-        remedy=remedy,
+        seen=f"sends to {', '.join(receivers) or 'no Alertmanager'}",
+        remedy="name one under alerting.alertmanagers",
         code="no-alertmanager",
     )
+
     for name, expected in plan.expected.items():
-        alert = ObjectRef.for_name(name)
-        # The value of a templated label is known only when the alert fires.
-        same_name = [
-            (r, {k: v for k, v in r.labels.items() if "{{" not in v})
-            for r in rules
-            if r.name == name
-        ]
-        # Alerts inherit their rule's labels, so a rule with another value is about another cluster.
-        pairs = expected.labels.items()
-        matching = [
-            (rule, static)
-            for rule, static in same_name
-            if all(static.get(k, v) == v for k, v in pairs)
-        ]
+        same_name = [rule for rule in rules if rule.name == name]
+        matching = [rule for rule in same_name if _may_have_labels(rule, expected.labels)]
         if not matching:
             other_labels = f"; {len(same_name)} of this name have other labels" if same_name else ""
-            problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
             judge.failed(
-                alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing"
+                ObjectRef.for_name(name),
+                seen=f"Prometheus has no such rule among {len(rules)}{other_labels}",
+                remedy="load the file that has it",
+                code="alert-rule-missing",
             )
 
-        for rule, static in matching:
+        for rule in matching:
             # The labels of the series appear only when the alert fires, so use those from the plan.
-            labels = {"alertname": name, **static, **expected.labels}
-            matches = [(silence, silence.hits(labels)) for silence in silences]
-            silenced = next((silence.said for silence, hit in matches if hit), "")
-            maybe_silenced = next((silence.said for silence, hit in matches if hit is None), "")
-            if rule.health == "err":
-                observation = f"its rule fails: {rule.problem}"
-                judge.failed(
-                    alert, seen=observation, remedy="fix its expression", code="alert-rule-error"
-                )
-            elif rule.wait > expected.fires:
-                observation = f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total"
-                judge.failed(alert, seen=observation, code="alert-rule-too-slow")
-            elif silenced:
-                remedy = "expire the silence, or narrow it"
-                judge.failed(
-                    alert,
-                    seen=f"a silence matches it, {silenced}",
-                    remedy=remedy,
-                    code="alert-silenced",
-                )
-            elif maybe_silenced:
-                judge.inconclusive(
-                    alert,
-                    f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}",
-                )
-            elif rule.health != "ok":
-                judge.inconclusive(alert, "its rule has not been evaluated yet")
-            else:
-                judge.passed(
-                    alert,
-                    f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it",
-                )
+            labels = {"alertname": name, **_static_labels(rule), **expected.labels}
+            _judge_rule(judge, rule, labels, silences, expected.fires)
+
+
+def _static_labels(rule: Rule) -> dict[str, str]:
+    """Returns the labels of a rule without the templated ones, whose value is known only when the alert fires."""
+    return {key: value for key, value in rule.labels.items() if "{{" not in value}
+
+
+def _may_have_labels(rule: Rule, labels: Mapping[str, str]) -> bool:
+    """Returns whether an alert of the rule can have these labels.
+
+    Alerts inherit their rule's labels, so a rule with another value is about another cluster.
+    """
+    static = _static_labels(rule)
+    return all(static.get(key, value) == value for key, value in labels.items())
+
+
+def _judge_rule(
+    judge: Judge, rule: Rule, labels: Mapping[str, str], silences: Sequence[Silence], limit: float
+) -> None:
+    """Checks one rule, whose alert has ``labels`` and must reach a receiver within ``limit`` seconds."""
+    matching = []
+    undecided = []
+    for silence in silences:
+        hits = silence.hits(labels)
+        if hits:
+            matching.append(silence.said)
+        elif hits is None:
+            undecided.append(silence.said)
+
+    alert = ObjectRef.for_name(rule.name)
+    if rule.health == "err":
+        observation = f"its rule fails: {rule.problem}"
+        judge.failed(alert, seen=observation, remedy="fix its expression", code="alert-rule-error")
+    elif rule.wait > limit:
+        observation = f"its rule waits for {rule.wait:g} s, and {limit:g} s are allowed in total"
+        judge.failed(alert, seen=observation, code="alert-rule-too-slow")
+    elif matching:
+        observation = f"a silence matches it, {matching[0]}"
+        remedy = "expire the silence, or narrow it"
+        judge.failed(alert, seen=observation, remedy=remedy, code="alert-silenced")
+    elif undecided:
+        reason = (
+            f"a silence may match it, {undecided[0]}: give all its labels in expected.{rule.name}"
+        )
+        judge.inconclusive(alert, reason)
+    elif rule.health != "ok":
+        judge.inconclusive(alert, "its rule has not been evaluated yet")
+    else:
+        observation = f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it"
+        judge.passed(alert, observation)
 
 
 CHECKS = [check_alert_rules, check_notifications]

@@ -117,17 +117,19 @@ class Monitor:
         return Sent(arrived, started, int(metrics.get("alertmanager_cluster_members", [1.0])[0]))
 
     def silences(self) -> list[Silence]:
-        return [
-            Silence(
-                tuple(
-                    (m["name"], m["value"], m["isRegex"], m.get("isEqual", True))
-                    for m in silence["matchers"]
-                ),
-                f"until {silence['endsAt']}, by {silence['createdBy']}: {redact_text(silence['comment'])}",
+        """Returns the active silences."""
+        active = []
+        for silence in self._get(self.alertmanager, "/api/v2/silences"):
+            if silence["status"]["state"] != "active":
+                continue
+
+            matchers = tuple(
+                (each["name"], each["value"], each["isRegex"], each.get("isEqual", True))
+                for each in silence["matchers"]
             )
-            for silence in self._get(self.alertmanager, "/api/v2/silences")
-            if silence["status"]["state"] == "active"
-        ]
+            description = f"until {silence['endsAt']}, by {silence['createdBy']}: {redact_text(silence['comment'])}"
+            active.append(Silence(matchers, description))
+        return active
 
     def rules(self) -> list[Rule]:
         """The alerting rules that Prometheus has loaded."""

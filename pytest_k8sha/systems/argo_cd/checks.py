@@ -84,7 +84,7 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
-    """The check reports the linter's errors and warnings for the engine's objects on the hub.
+    """The check reports the linter's errors and warnings in the ApplicationSets of the cluster.
 
     A template that `templatePatch` or a generator overrides is skipped.
     """
@@ -104,10 +104,15 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    """If the ApplicationSet's status disagrees with an Application, the Application counts, because
-    Argo CD does not keep that status up to date.
+    """The check fails for an Application whose sync status is `OutOfSync` or `Unknown`, or whose
+    health is `Degraded` or `Missing`. It reads the Applications themselves, because Argo CD does
+    not keep their state in the ApplicationSet's status up to date.
 
-    An object without a status, or with that of an earlier generation, is inconclusive.
+    An ApplicationSet may have no Application if it has a generator that can have no result:
+    `pullRequest`, `scmProvider`, `plugin`, `matrix` or `merge`.
+
+    An ApplicationSet without a status, or with that of an earlier generation, is inconclusive. So
+    is one whose Applications are not healthy yet.
     """
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")
 

@@ -87,27 +87,27 @@ def _provided(generator: Object) -> frozenset[str] | None:
 
 
 def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
+    """Finds the parameters in a text of an ApplicationSet's template that will not be replaced."""
     is_go = bool(spec.get("goTemplate"))
-    provided = [
-        names for generator in spec.get("generators") or [] if (names := _provided(generator))
-    ]
+    by_generator = [_provided(generator) for generator in spec.get("generators") or []]
+    provided = [names for names in by_generator if names]
     has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
     for match in _PARAMETER.finditer(text):
         dot, name = match.groups()
+        lacking = [names for names in provided if name not in names]
         if dot and not is_go:
             message = f"{match[0]} is left as text, because goTemplate is not set"
             remedy = "set spec.goTemplate: true, or remove the dot"
             yield NOT_PLACED.failed("template-syntax", at, message, remedy, "warning")
-        elif is_go and not dot and any(name in names for names in provided):
-            message = (
-                f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
-            )
-            yield NOT_PLACED.failed("template-syntax", at, message, f"write a dot before {name}")
-        elif (
-            is_go == bool(dot)
-            and not has_condition
-            and (lacking := [p for p in provided if name not in p])
-        ):
+        elif is_go and not dot:
+            if any(name in names for names in provided):
+                message = (
+                    f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
+                )
+                yield NOT_PLACED.failed(
+                    "template-syntax", at, message, f"write a dot before {name}"
+                )
+        elif lacking and not has_condition:
             message = f"a generator has no parameter {name}"
             remedy = f"use one of {', '.join(sorted(lacking[0]))}"
             yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
@@ -115,33 +115,21 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(NOT_PLACED, kinds=[(GROUP, "Application")])
 def project_permissions(obj: Object, scope: Scope) -> Iterator[Finding]:
-    """These are warnings, because a global project, or a Secret of a repository or cluster, can permit more."""
+    """Finds what an Application needs, and its AppProject does not permit."""
     spec = obj.get("spec") or {}
-    at = FieldPath(obj, ("spec", "project"))
-    lacking = {}
-    project = scope.by_name(GROUP, "AppProject", obj["metadata"]["namespace"]).get(
-        spec.get("project", ""), {}
-    )
+    projects = scope.by_name(GROUP, "AppProject", obj["metadata"]["namespace"])
+    project = projects.get(spec.get("project", ""), {})
     repositories = value_at(project, "spec.sourceRepos")
     if not repositories:
         return
 
-    for url in (
-        source.get("repoURL") for source in spec.get("sources") or [spec.get("source") or {}]
-    ):
-        if not any(_matches(url, pattern) for pattern in repositories):
+    lacking = {}
+    for source in spec.get("sources") or [spec.get("source") or {}]:
+        if not any(_matches(source.get("repoURL"), pattern) for pattern in repositories):
             lacking["sourceRepos"] = "its repository"
 
     target = spec.get("destination") or {}
-    entries = project["spec"].get("destinations") or []
-    entries = [
-        entry for entry in entries if _matches(target.get("namespace"), entry.get("namespace"))
-    ]
-    if not any(
-        _matches(target.get(key), entry[key])
-        for entry in entries
-        for key in {"server", "name"} & {*entry}
-    ):
+    if not _permits_destination(project, target):
         lacking["destinations"] = "its destination"
 
     existing = {
@@ -152,19 +140,29 @@ def project_permissions(obj: Object, scope: Scope) -> Iterator[Finding]:
     }
     creates = "CreateNamespace=true" in (value_at(spec, "syncPolicy.syncOptions") or [])
     kinds = [entry.get("kind") for entry in project["spec"].get("clusterResourceWhitelist") or []]
-    if (
-        creates
-        and target.get("namespace") not in existing
-        and not any(_matches("Namespace", kind) for kind in kinds)
-    ):
+    needs_namespace = creates and target.get("namespace") not in existing
+    if needs_namespace and not any(_matches("Namespace", kind) for kind in kinds):
         lacking["clusterResourceWhitelist"] = (
             "the kind Namespace, which CreateNamespace=true needs for a new namespace"
         )
 
+    # These are warnings, because a global project, or a Secret of a repository or cluster, can permit more.
+    at = FieldPath(obj, ("spec", "project"))
     for field, subject in lacking.items():
         message = f"AppProject {spec['project']} does not permit {subject}"
         remedy = f"add it to the project's {field}"
         yield NOT_PLACED.failed(f"not-permitted:{field}", at, message, remedy, "warning")
+
+
+def _permits_destination(project: Object, target: Object) -> bool:
+    for entry in project["spec"].get("destinations") or []:
+        if not _matches(target.get("namespace"), entry.get("namespace")):
+            continue
+
+        for key in ("server", "name"):
+            if key in entry and _matches(target.get(key), entry[key]):
+                return True
+    return False
 
 
 def _matches(value: str | None, pattern: str | None) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
 from pytest_k8sha.rules.lint.engine.finding import severity_of
@@ -33,8 +33,13 @@ if TYPE_CHECKING:
     reads=["serviceaccounts"],
 )
 def check_workflows(cluster: Cluster, judge: Judge) -> None:
-    """It reports the errors of LNT-100 to LNT-102 for all templates and CronWorkflows, and the
-    templates and service accounts that they name but that do not exist.
+    """The check reads each WorkflowTemplate, ClusterWorkflowTemplate and CronWorkflow. It fails for:
+
+    - the errors of LNT-100 to LNT-102;
+    - a template or service account that the object names, and that does not exist;
+    - the condition `SpecError` or `SubmissionError` of a CronWorkflow.
+
+    An object that lacks a required field, or has one of the wrong type, is inconclusive.
     """
     served = {kind.kind for kind in cluster.kinds if kind.group == GROUP}
     stored = {
@@ -45,67 +50,76 @@ def check_workflows(cluster: Cluster, judge: Judge) -> None:
 
     scope = Scope(lambda group, kind: stored.get(kind, []) if group == GROUP else [])
     accounts = {subject(account) for account in cluster.resource("v1", "ServiceAccount").list()}
-    for obj in (obj for objects in stored.values() for obj in objects):
-        try:
-            errors = [m for m in mistakes(obj, scope) if severity_of(m) == "error"]
-            problems = [
-                *((m.code, m.seen, m.remedy) for m in errors),
-                *_missing(obj, scope, accounts),
-            ]
-        except (AttributeError, LookupError, TypeError):  # the minimal CRDs have no schema
-            judge.inconclusive(obj, "a required field is missing, or a field has the wrong type")
+    for objects in stored.values():
+        for obj in objects:
+            _judge_workflow(judge, obj, scope, accounts)
+
+
+class _Mistake(NamedTuple):
+    code: str
+    message: str
+    remedy: str
+
+
+def _judge_workflow(judge: Judge, obj: Object, scope: Scope, accounts: Collection[str]) -> None:
+    """Reports all mistakes of one object in one finding."""
+    try:
+        errors = [finding for finding in mistakes(obj, scope) if severity_of(finding) == "error"]
+        found = [_Mistake(error.code, error.seen, error.remedy) for error in errors]
+        found += _missing_templates(obj, scope)
+        found += _missing_accounts(obj, accounts)
+        found += _submission_errors(obj)
+    except (AttributeError, LookupError, TypeError):  # the minimal CRDs have no schema
+        judge.inconclusive(obj, "a required field is missing, or a field has the wrong type")
+        return
+
+    if not found:
+        judge.passed(obj, "its templates, parameters and service accounts exist")
+        return
+
+    codes = dict.fromkeys(mistake.code for mistake in found)
+    messages = dict.fromkeys(mistake.message for mistake in found)
+    remedies = dict.fromkeys(mistake.remedy for mistake in found)
+    judge.failed(obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
+
+
+def _missing_templates(obj: Object, scope: Scope) -> Iterator[_Mistake]:
+    spec, _ = definitions.spec_of(obj)
+    namespace = obj["metadata"].get("namespace", "")
+    references = [spec.get("workflowTemplateRef")]
+    for template, at in definitions.templates(obj):
+        references += [call.get("templateRef") for call, _ in definitions.calls(template, at)]
+
+    for reference in references:
+        if not reference:
             continue
 
-        if problems:
-            codes, messages, remedies = (
-                dict.fromkeys(column) for column in zip(*problems, strict=True)
-            )
-            judge.failed(
-                obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes)
-            )
-        else:
-            judge.passed(obj, "its templates, parameters and service accounts exist")
-
-
-def _missing(
-    obj: Object, scope: Scope, accounts: Collection[str]
-) -> Iterator[tuple[str, str, str]]:
-    """Yields the code, message and remedy for each object that is missing. A ClusterWorkflowTemplate uses those of the
-    namespace in which it is submitted."""
-    (spec, _), templates = definitions.spec_of(obj), definitions.templates(obj)
-    namespace = obj["metadata"].get("namespace", "")
-    references = [
-        call.get("templateRef")
-        for template in templates
-        for call, _ in definitions.calls(*template)
-    ]
-    for reference in filter(None, [spec.get("workflowTemplateRef"), *references]):
         kind, name, home = definitions.target(reference, namespace)
+        # A ClusterWorkflowTemplate uses the objects of the namespace in which it is submitted.
         is_known = "{{" not in name and (namespace or reference.get("clusterScope"))
         if is_known and name not in scope.by_name(GROUP, kind, home):
-            yield (
-                f"missing-template:{name}",
-                f"{kind} {name} does not exist",
-                f"create {kind} {name}",
-            )
+            message = f"{kind} {name} does not exist"
+            yield _Mistake(f"missing-template:{name}", message, f"create {kind} {name}")
 
-    for name in (
-        part.get("serviceAccountName", "")
-        for part in (spec, *(template for template, _ in templates))
-    ):
-        if (
-            name
-            and namespace
-            and "{{" not in name
-            and f"ServiceAccount {namespace}/{name}" not in accounts
-        ):
+
+def _missing_accounts(obj: Object, accounts: Collection[str]) -> Iterator[_Mistake]:
+    spec, _ = definitions.spec_of(obj)
+    templates = [template for template, _ in definitions.templates(obj)]
+    namespace = obj["metadata"].get("namespace", "")
+    for part in (spec, *templates):
+        name = part.get("serviceAccountName", "")
+        is_known = name and namespace and "{{" not in name
+        if is_known and f"ServiceAccount {namespace}/{name}" not in accounts:
             message = f"ServiceAccount {name} does not exist"
-            yield f"missing-service-account:{name}", message, "create it, with its roles"
+            yield _Mistake(f"missing-service-account:{name}", message, "create it, with its roles")
 
-    for condition in (obj.get("status") or {}).get("conditions") or []:
+
+def _submission_errors(obj: Object) -> Iterator[_Mistake]:
+    status = obj.get("status") or {}
+    for condition in status.get("conditions") or []:
         if condition["type"] in {"SpecError", "SubmissionError"} and condition["status"] == "True":
             message = f"the controller reports {redact_text(condition.get('message'))}"
-            yield "not-submitted", message, "correct the CronWorkflow"
+            yield _Mistake("not-submitted", message, "correct the CronWorkflow")
 
 
 CHECKS = [check_workflows]

@@ -54,7 +54,7 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
         calls = [call for call in script.runs("kubectl") if "version" not in call.argv]
         if calls and not re.search(r"(?i)kubeconfig|--context|--token", str(template)):
             changes |= any(_CHANGES & {*call.argv} for call in calls)
-            yield from _access(script, template, scope)
+            yield from _access_mistakes(script, template, scope)
 
     if not changes:
         return
@@ -88,26 +88,27 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _script(template: Object, at: FieldPath) -> Script | None:
+    """Returns the shell script that a template runs; None if it runs none."""
     source = template.get("script")
     if source:
         program, *options = source.get("command") or [""]
         name = program.rpartition("/")[2]
-        if name not in shell.SHELLS or not (text := source.get("source")):
+        text = source.get("source")
+        if name not in shell.SHELLS or not text:
             return None
-        return Script(
-            "script", at / "script" / "source", shell.parse(text) or (), name, options, text
-        )
+
+        commands = shell.parse(text) or ()
+        return Script("script", at / "script" / "source", commands, name, options, text)
 
     container = template.get("container") or {}
-    pairs = [
-        (str(v), at / "container" / k / i)
-        for k in ("command", "args")
-        for i, v in enumerate(container.get(k) or [])
-    ]
-    if not pairs:
-        return None
+    words = []
+    locations = []
+    for field in ("command", "args"):
+        for index, word in enumerate(container.get(field) or []):
+            words.append(str(word))
+            locations.append(at / "container" / field / index)
 
-    return script_of([text for text, _ in pairs], [location for _, location in pairs], "command")
+    return script_of(words, locations, "command") if words else None
 
 
 def _only_prints(script: Script) -> bool:
@@ -123,86 +124,95 @@ def _only_prints(script: Script) -> bool:
 
 
 def _ignored_failures(script: Script, name: str) -> Iterator[Finding]:
-    """Without ``set -e``, the exit code of a script is that of its last command."""
-    last = next((command for command in reversed(script.commands) if command.arguments), None)
-    if not last or last.program not in {"echo", "printf"}:
-        return
-
-    is_conditional = last.before in {"&&", "||"} or any(
-        keyword != "{" for keyword, _ in last.blocks
-    )
-    sets_exit_code = "$?" in script.text or script.runs("exit", "return", "trap")
-    if (
-        is_conditional
-        or may_be_on(script, last, "e", "errexit")
-        or script.is_open
-        or sets_exit_code
-    ):
+    """Finds the first call of kubectl or curl whose failure does not fail the template ``name``."""
+    if not _always_succeeds(script):
         return
 
     for command in script.runs("kubectl", "curl"):
         arguments = set(command.argv)
-        verifies = command.program == "kubectl" and arguments & {"wait", "status"}
-        matters = (
-            arguments & _CHANGES
-            if command.program == "kubectl"
-            else command.has_flag("f", "--fail")
-        )
-        is_tested = (
-            command.keyword or command.operator != ";" or any(k == "$(" for k, _ in command.blocks)
-        )
-        is_tested = is_tested or bool(
-            command.end and (command.end.keyword or command.end.operator != ";")
-        )
-        if (
-            not is_tested
-            and (verifies or matters)
-            and not may_be_on(script, command, "e", "errexit")
-        ):
+        if command.program == "kubectl":
+            verifies = bool(arguments & {"wait", "status"})
+            matters = verifies or bool(arguments & _CHANGES)
+        else:
+            verifies = False
+            matters = command.has_flag("f", "--fail")
+
+        if matters and not _is_tested(command) and not may_be_on(script, command, "e", "errexit"):
             message = f"template {name} succeeds even if {command.program} fails, because its script ends with echo"
             severity: Severity = "error" if verifies else "warning"
-            yield CANNOT_FAIL.failed(
-                "ignored-failure", script.at(command), message, CANNOT_FAIL.remedy, severity
-            )
+            at = script.at(command)
+            yield CANNOT_FAIL.failed("ignored-failure", at, message, CANNOT_FAIL.remedy, severity)
             return
 
 
-def _access(script: Script, template: Object, scope: Scope) -> Iterator[Finding]:
+def _always_succeeds(script: Script) -> bool:
+    """Returns whether a script ends by printing. Without ``set -e``, its exit code is that of its last command."""
+    commands = [command for command in script.commands if command.arguments]
+    if not commands or commands[-1].program not in {"echo", "printf"}:
+        return False
+
+    last = commands[-1]
+    is_in_block = any(keyword != "{" for keyword, _ in last.blocks)
+    if last.before in {"&&", "||"} or is_in_block:  # it may not run
+        return False
+    if "$?" in script.text or script.runs("exit", "return", "trap"):  # it may set the exit code
+        return False
+    return not may_be_on(script, last, "e", "errexit") and not script.is_open
+
+
+def _is_tested(command: shell.Command) -> bool:
+    """Returns whether the script may use the result of a command, as in ``if``, ``||`` or ``$(...)``."""
+    if command.keyword or command.operator != ";":
+        return True
+    if any(keyword == "$(" for keyword, _ in command.blocks):
+        return True
+
+    end = command.end
+    return bool(end and (end.keyword or end.operator != ";"))
+
+
+def _access_mistakes(script: Script, template: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds calls of kubectl that have no permissions, or that look in the wrong namespace."""
     calls = script.runs("kubectl")
     obj = script.location.obj
-    at = script.at(calls[0])
-    namespace = obj["metadata"].get("namespace", "")
-    bindings = (
-        *scope.objects(kubectl.RBAC, "RoleBinding"),
-        *scope.objects(kubectl.RBAC, "ClusterRoleBinding"),
-    )
-    is_bound = any(
-        subject["name"] == "default"
-        for binding in bindings
-        for subject in binding.get("subjects") or []
-    )
+    is_bound = _default_account_is_bound(scope)
     has_account = definitions.always_has(obj, scope, lambda spec: spec.get("serviceAccountName"))
     if not (template.get("serviceAccountName") or has_account or is_bound):
         yield INEFFECTIVE.failed(
             "default-service-account",
-            at,
+            script.at(calls[0]),
             f"template {template['name']} runs kubectl without serviceAccountName; unless the controller sets one, "
             "it uses the service account default, which has no permissions",
             "set serviceAccountName, and bind a Role with the verbs that the script needs and with create and patch "
             "on workflowtaskresults",
         )
 
-    targeted = [
-        call for call in calls if "parameters." in " ".join(call.argv) and _CHANGES & {*call.argv}
-    ]
-    unqualified = [call for call in targeted if not call.option("-n", "--namespace", "-f")]
+    unqualified = [call for call in calls if _changes_target_without_namespace(call)]
     if unqualified:
+        namespace = obj["metadata"].get("namespace", "")
         message = f"kubectl has no --namespace, so it finds its target only in the workflow's own namespace {namespace}"
         remedy = "pass the namespace of the service as a parameter"
-        at = script.at(unqualified[0])
         may_be_intended = namespace == "default" or any(
             pod.namespace == namespace for pod in scope.pods
         )
-        yield INEFFECTIVE.failed(
-            "workflow-namespace", at, message, remedy, "note" if may_be_intended else None
-        )
+        severity: Severity | None = "note" if may_be_intended else None
+        at = script.at(unqualified[0])
+        yield INEFFECTIVE.failed("workflow-namespace", at, message, remedy, severity)
+
+
+def _changes_target_without_namespace(call: shell.Command) -> bool:
+    """Returns whether kubectl changes an object that a parameter names, and is not given its namespace."""
+    if "parameters." not in " ".join(call.argv) or _CHANGES.isdisjoint(call.argv):
+        return False
+    return not call.option("-n", "--namespace", "-f")
+
+
+def _default_account_is_bound(scope: Scope) -> bool:
+    bindings = [
+        *scope.objects(kubectl.RBAC, "RoleBinding"),
+        *scope.objects(kubectl.RBAC, "ClusterRoleBinding"),
+    ]
+    for binding in bindings:
+        if any(subject["name"] == "default" for subject in binding.get("subjects") or []):
+            return True
+    return False

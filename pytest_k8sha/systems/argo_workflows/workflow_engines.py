@@ -73,15 +73,22 @@ def _status(run: Object) -> WorkflowStatus:
     if not phase:
         return WorkflowStatus(None, "no workflow controller has started it")
 
-    steps = [
-        f"step {node['displayName']} is {node['phase']}"
-        + (f" ({redact_text(node['message'])})" if node.get("message") else "")
-        for node in (status.get("nodes") or {}).values()
-        if node["type"] in {"Pod", "HTTP", "Suspend", "Plugin"}
-        and node.get("phase", "Succeeded") != "Succeeded"
-    ]
+    steps = []
+    for node in (status.get("nodes") or {}).values():
+        is_step = node["type"] in {"Pod", "HTTP", "Suspend", "Plugin"}
+        if is_step and node.get("phase", "Succeeded") != "Succeeded":
+            steps.append(_describe_step(node))
+
     message = "; ".join(steps[:3]) or redact_text(status.get("message")) or f"its phase is {phase}"
-    return WorkflowStatus({"Succeeded": True, "Failed": False, "Error": False}.get(phase), message)
+    succeeded = {"Succeeded": True, "Failed": False, "Error": False}.get(phase)
+    return WorkflowStatus(succeeded, message)
+
+
+def _describe_step(node: Object) -> str:
+    state = f"step {node['displayName']} is {node['phase']}"
+    if node.get("message"):
+        return f"{state} ({redact_text(node['message'])})"
+    return state
 
 
 WORKFLOW_ENGINES = [

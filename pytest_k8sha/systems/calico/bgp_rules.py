@@ -43,58 +43,66 @@ def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Find
     at = FieldPath(configuration, ("spec",))
     yield from ignored_name(configuration)
     if name_of(configuration) != "default":
-        for field in filter(spec.__contains__, DEFAULT_ONLY):
-            message = f"only the BGPConfiguration default can have {field}"
-            yield REJECTED.failed(f"not-default:{field}", at / field, message, "move it there")
+        for field in DEFAULT_ONLY:
+            if field in spec:
+                message = f"only the BGPConfiguration default can have {field}"
+                yield REJECTED.failed(f"not-default:{field}", at / field, message, "move it there")
         return
 
-    has_mesh = spec.get("nodeToNodeMeshEnabled") is not False
-    pools = of_kind(scope, "IPPool")
-    for field in () if has_mesh else filter(spec.__contains__, MESH_ONLY):
-        yield REJECTED.failed(
-            f"no-mesh:{field}", at / field, f"{field} needs nodeToNodeMeshEnabled", "remove it"
-        )
+    for field in MESH_ONLY:
+        if not _has_mesh(spec) and field in spec:
+            message = f"{field} needs nodeToNodeMeshEnabled"
+            yield REJECTED.failed(f"no-mesh:{field}", at / field, message, "remove it")
 
     for field in ADVERTISED:
         for index, entry in enumerate(spec.get(field) or ()):
-            try:
-                ip_network("::/0" if "$" in str(entry) else entry["cidr"], strict=False)
-            except (KeyError, TypeError, ValueError):
+            if "$" not in str(entry) and not _has_valid_cidr(entry):
+                message = "the entry has no valid cidr"
                 remedy = "write an entry such as {cidr: 10.96.0.0/12}"
-                yield REJECTED.failed(
-                    "invalid-cidr", at / field / index, "the entry has no valid cidr", remedy
-                )
+                yield REJECTED.failed("invalid-cidr", at / field / index, message, remedy)
 
-    # manifests without a pool show only a part of the configuration.
+    yield from _missing_peers(spec, at, scope)
+
+
+def _has_mesh(spec: Object) -> bool:
+    return spec.get("nodeToNodeMeshEnabled") is not False
+
+
+def _has_valid_cidr(entry: Object) -> bool:
+    try:
+        ip_network(entry["cidr"], strict=False)
+    except (KeyError, TypeError, ValueError):
+        return False
+    return True
+
+
+def _missing_peers(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
+    """Finds the settings of a BGPConfiguration that need a BGPPeer, if there is none."""
+    pools = of_kind(scope, "IPPool")
+    # Manifests without a pool show only a part of the configuration.
     if of_kind(scope, "BGPPeer") or not pools:
         return
 
     no_peer = "there is no BGPPeer" if is_cluster(scope) else "these manifests have no BGPPeer"
-    routed = (
-        pool
-        for pool in pools
-        if not uses(pool, "vxlanMode") and not value_at(pool, "spec.disabled")
-    )
-    if (
-        not has_mesh
-        and spec.get("programClusterRoutes") != "Disabled"
-        and (pool := next(routed, None))
-    ):
-        message = (
-            f"the mesh is off and {no_peer}, so no node learns the routes of IPPool {name_of(pool)}"
-        )
-        remedy = "add the BGPPeers before you turn the mesh off"
-        yield NO_ROUTES.failed(
-            "no-peers", at / "nodeToNodeMeshEnabled", message, remedy, certainty(scope)
-        )
+    severity = certainty(scope)
+    if not _has_mesh(spec) and spec.get("programClusterRoutes") != "Disabled":
+        routed = [pool for pool in pools if _needs_bgp(pool)]
+        if routed:
+            message = f"the mesh is off and {no_peer}, so no node learns the routes of IPPool {name_of(routed[0])}"
+            remedy = "add the BGPPeers before you turn the mesh off"
+            location = at / "nodeToNodeMeshEnabled"
+            yield NO_ROUTES.failed("no-peers", location, message, remedy, severity)
 
-    field = next(filter(spec.get, ADVERTISED), "")
-    if field:
+    advertised = [field for field in ADVERTISED if spec.get(field)]
+    if advertised:
         message = f"it advertises Services, but {no_peer}, so no router outside the cluster learns a route to them"
         remedy = "add a BGPPeer for each router"
-        yield NO_ROUTES.failed(
-            "advertised-without-peer", at / field, message, remedy, certainty(scope)
-        )
+        location = at / advertised[0]
+        yield NO_ROUTES.failed("advertised-without-peer", location, message, remedy, severity)
+
+
+def _needs_bgp(pool: Object) -> bool:
+    return not uses(pool, "vxlanMode") and not value_at(pool, "spec.disabled")
 
 
 @lint_rule(REJECTED, NO_ROUTES, kinds=[(group, "BGPPeer") for group in GROUPS])
@@ -107,44 +115,52 @@ def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Finding]:
             message = f"{first} and {second} exclude each other"
             yield REJECTED.failed(f"exclusive:{first}", at / first, message, "remove one of them")
 
-    if not any(map(spec.get, ("peerIP", "peerSelector", "localWorkloadSelector"))):
-        yield NO_ROUTES.failed(
-            "no-peer", at, "it names no peer", "set peerIP and asNumber, or peerSelector"
-        )
-    elif (address := str(spec.get("peerIP", ""))) and "$" not in address:
-        with_port = re.fullmatch(r"(?:\[(.+)\]|([\d.]+)):\d+", address)
-        try:
-            ip_address((with_port[1] or with_port[2]) if with_port else address)
-        except ValueError:
-            message = f"peerIP cannot be {address}"
-            yield REJECTED.failed(
-                "invalid-peer-ip", at / "peerIP", message, "write an IP address, or IP:PORT"
-            )
+    address = str(spec.get("peerIP", ""))
+    if not (spec.get("peerIP") or spec.get("peerSelector") or spec.get("localWorkloadSelector")):
+        remedy = "set peerIP and asNumber, or peerSelector"
+        yield NO_ROUTES.failed("no-peer", at, "it names no peer", remedy)
+    elif address and "$" not in address and not _is_peer_address(address):
+        message = f"peerIP cannot be {address}"
+        remedy = "write an IP address, or IP:PORT"
+        yield REJECTED.failed("invalid-peer-ip", at / "peerIP", message, remedy)
 
+    yield from _node_selection_mistakes(spec, at, scope)
+
+
+def _is_peer_address(address: str) -> bool:
+    """Accepts an IP address, ``IPV4:PORT`` and ``[IPV6]:PORT``."""
+    with_port = re.fullmatch(r"(?:\[(.+)\]|([\d.]+)):\d+", address)
+    if with_port:
+        address = with_port[1] or with_port[2]
+
+    try:
+        ip_address(address)
+    except ValueError:
+        return False
+    return True
+
+
+def _node_selection_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
+    """Finds the selectors of a BGPPeer that select no node, or a single route reflector."""
     nodes = [_labels(node) for node in scope.objects("", "Node")] if is_cluster(scope) else []
     for field in ("nodeSelector", "peerSelector"):
         selector = spec.get(field)
-        remedy = "select a label that the nodes have"
         if not isinstance(selector, str):
             continue
-        if nodes and matches(selector, nodes) == 0:
+
+        count = matches(selector, nodes) if nodes else None
+        if count == 0:
             message = f"{field} {selector} selects no node, so there is no session"
+            remedy = "select a label that the nodes have"
             yield NO_ROUTES.failed(f"selects-no-node:{field}", at / field, message, remedy)
         elif not is_cluster(scope) and OLD_ROLE in selector:
             message = f"kubeadm removes the label {OLD_ROLE} when it upgrades a cluster to 1.24"
-            yield NO_ROUTES.failed(
-                f"removed-label:{field}", at / field, message, "use a label of your own", "warning"
-            )
-        elif (
-            field == "peerSelector"
-            and nodes[1:]
-            and matches(selector, nodes) == 1
-            and _is_only_source(scope)
-        ):
+            remedy = "use a label of your own"
+            yield NO_ROUTES.failed(f"removed-label:{field}", at / field, message, remedy, "warning")
+        elif field == "peerSelector" and len(nodes) > 1 and count == 1 and _is_only_source(scope):
             message = "all routes come from one route reflector"
-            yield NO_ROUTES.failed(
-                "one-reflector", at / field, message, "make a second node a route reflector"
-            )
+            remedy = "make a second node a route reflector"
+            yield NO_ROUTES.failed("one-reflector", at / field, message, remedy)
 
 
 def _labels(node: Object) -> dict[str, str]:

@@ -141,20 +141,19 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     """The check fails for:
 
     - an agent that is not ready;
-    - a degraded TigeraStatus;
+    - a TigeraStatus that is degraded or not available;
     - a BGP session that a CalicoNodeStatus shows as down.
+
+    A component that is not available while the operator is rolling it out is skipped.
     """
     scope = ClusterScope(cluster, {"CalicoNodeStatus", "TigeraStatus"})
-    agents = cluster.resource("v1", "Pod").list(labels="k8s-app in (calico-node,canal)")
-    results = [
-        *(
-            agent_status(pod)
-            for pod in agents
-            if pod["spec"].get("nodeName") and not is_being_deleted(pod)
-        ),
-        *map(operator_status, scope.objects(OPERATOR_GROUP, "TigeraStatus")),
-        *map(bgp_status, of_kind(scope, "CalicoNodeStatus")),
-    ]
+    results = []
+    for pod in cluster.resource("v1", "Pod").list(labels="k8s-app in (calico-node,canal)"):
+        if pod["spec"].get("nodeName") and not is_being_deleted(pod):
+            results.append(agent_status(pod))
+
+    results += map(operator_status, scope.objects(OPERATOR_GROUP, "TigeraStatus"))
+    results += map(bgp_status, of_kind(scope, "CalicoNodeStatus"))
     require(results, "pod of calico-node, TigeraStatus or CalicoNodeStatus")
     judge.add(results)
 

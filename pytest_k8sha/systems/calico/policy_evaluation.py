@@ -74,8 +74,11 @@ SPEC_FIELDS = {
     "selector",
     "namespaceSelector",
     "serviceAccountSelector",
+    "performanceHints",
+    "doNotTrack",
+    "preDNAT",
+    "applyOnForward",
 }
-SPEC_FIELDS |= {"performanceHints", "doNotTrack", "preDNAT", "applyOnForward"}
 RULE_FIELDS = {
     "action",
     "protocol",
@@ -86,8 +89,8 @@ RULE_FIELDS = {
     "icmp",
     "notICMP",
     "http",
+    "metadata",
 }
-RULE_FIELDS |= {"metadata"}
 ENTITY_FIELDS = {
     "selector",
     "notSelector",
@@ -96,8 +99,9 @@ ENTITY_FIELDS = {
     "services",
     "nets",
     "notNets",
+    "ports",
+    "notPorts",
 }
-ENTITY_FIELDS |= {"ports", "notPorts"}
 
 
 @dataclass(frozen=True)
@@ -112,24 +116,28 @@ class Ranked:
 
 
 def read(view: ClusterView) -> Calico | None:
-    policies = [
-        obj for kind in ("NetworkPolicy", "GlobalNetworkPolicy") for obj in _objects(view, kind)
-    ]
-    policies = [*filter(is_native, policies)]
+    """Reads Calico's policies, tiers and network sets. Returns None if it has no policy of its own."""
+    listed = [*_objects(view, "NetworkPolicy"), *_objects(view, "GlobalNetworkPolicy")]
+    policies = [obj for obj in listed if is_native(obj)]
     if not policies:
         return None
 
     for obj in policies:
-        rules = (
-            rule for field in ("ingress", "egress") for rule in value_at(obj, f"spec.{field}") or ()
-        )
-        if not all(_can_decode(port) for rule in rules for _, port in _ports_of(rule)):
+        if _has_undecodable_port(obj):
             raise NotEvaluated(
                 f"Calico reads no policy of that kind while {policy_name(obj)} has an invalid port"
             )
 
-    sets = [obj for kind in ("NetworkSet", "GlobalNetworkSet") for obj in _objects(view, kind)]
+    sets = [*_objects(view, "NetworkSet"), *_objects(view, "GlobalNetworkSet")]
     return Calico(view, policies, _objects(view, "Tier"), sets)
+
+
+def _has_undecodable_port(policy: Object) -> bool:
+    for field in ("ingress", "egress"):
+        for rule in value_at(policy, f"spec.{field}") or ():
+            if not all(_can_decode(port) for _, port in _ports_of(rule)):
+                return True
+    return False
 
 
 def is_native(obj: Object) -> bool:
@@ -237,43 +245,47 @@ class Calico(NetworkPlugin):
     def _steps(
         self, policies: Sequence[Ranked], direction: Direction, kubernetes: KubernetesPolicies
     ) -> Steps:
+        """Returns the steps of all tiers in order. ``policies`` are sorted already."""
         admin = {
-            at: kubernetes.admin_tier(direction, baseline=at != ADMIN_TIER)
-            for at in (ADMIN_TIER, BASELINE_TIER)
+            ADMIN_TIER: kubernetes.admin_tier(direction, baseline=False),
+            BASELINE_TIER: kubernetes.admin_tier(direction, baseline=True),
         }
-        tiers: list[tuple[tuple[float, str], Steps]] = []
+        tiers = []
         for name in dict.fromkeys(ranked.tier for ranked in policies):
             members = [ranked.policy for ranked in policies if ranked.tier == name]
-            obj = self._tiers.get(name, {})
-            steps = [step for policy in members for step in policy.steps]
-            isolates = any_of(p.isolates for p in members)
-            position = DEFAULT_TIER if name == "default" and not obj else (_order(obj), name)
-            if admin.get(position):
-                doubt = Unknown(
-                    f"the order of Calico's policies and the admin policies in the tier {name}"
-                )
-                steps = [*_opaque(name, all_of([isolates, doubt])).steps]
-            elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
-                steps.append(Step(isolates, "deny"))
-            tiers.append((position, tuple(tier(steps))))
+            tiers.append(self._tier(name, members, admin))
+        tiers += admin.items()
+        tiers.sort(key=lambda entry: entry[0])
 
-        ordered = (
-            step
-            for _, each in sorted([*tiers, *admin.items()], key=lambda entry: entry[0])
-            for step in each
-        )
-        passes = (
-            step.when
-            for ranked in policies
-            for step in ranked.policy.steps
-            if step.action == "pass"
-        )
-        passed = Step(
-            any_of(passes),
-            "allow",
-            f"{direction.lower()}: passed on by Calico, and no later tier decides",
-        )
-        return (*ordered, passed, not_isolated(direction))
+        ordered: list[Step] = []
+        for _, steps in tiers:
+            ordered += steps
+
+        passes = []
+        for ranked in policies:
+            passes += [step.when for step in ranked.policy.steps if step.action == "pass"]
+
+        why = f"{direction.lower()}: passed on by Calico, and no later tier decides"
+        return (*ordered, Step(any_of(passes), "allow", why), not_isolated(direction))
+
+    def _tier(
+        self, name: str, members: Sequence[CompiledPolicy], admin: Mapping[tuple[float, str], Steps]
+    ) -> tuple[tuple[float, str], Steps]:
+        """Returns the position of a tier and its steps. ``admin`` has the tiers of Kubernetes' admin policies."""
+        obj = self._tiers.get(name, {})
+        position = DEFAULT_TIER if name == "default" and not obj else (_order(obj), name)
+        isolates = any_of(policy.isolates for policy in members)
+        steps = [step for policy in members for step in policy.steps]
+        if admin.get(position):
+            doubt = Unknown(
+                f"the order of Calico's policies and the admin policies in the tier {name}"
+            )
+            steps = list(_opaque(name, all_of([isolates, doubt])).steps)
+        elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
+            # The end of a tier denies a pod that one of its policies selects.
+            steps.append(Step(isolates, "deny"))
+
+        return position, tuple(tier(steps))
 
     def _compile(self, obj: Object, direction: Direction) -> CompiledPolicy:
         name = policy_name(obj)
@@ -431,13 +443,13 @@ def invalid_values(rule: Object) -> Iterator[tuple[str, object]]:
 
 
 def _ports_of(rule: Object) -> list[tuple[str, object]]:
-    entities = rule.get("source") or {}, rule.get("destination") or {}
-    return [
-        (field, port)
-        for each in entities
-        for field in ("ports", "notPorts")
-        for port in each.get(field) or ()
-    ]
+    """Returns each port of a rule's source and destination, with the name of its field."""
+    ports = []
+    for end in ("source", "destination"):
+        entity = rule.get(end) or {}
+        for field in ("ports", "notPorts"):
+            ports += [(field, port) for port in entity.get(field) or ()]
+    return ports
 
 
 def _can_decode(port: object) -> bool:

@@ -88,34 +88,53 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(CUTS_OFF_SYSTEM, kinds=[(group, KINDS[1]) for group in GROUPS])
 def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
-    """Calico denies what no policy allows, once a policy of that direction selects a pod."""
+    """Finds a global policy that also cuts off the pods of kube-system.
+
+    Calico denies what no policy allows, once a policy of that direction selects a pod.
+    """
     spec = policy.get("spec") or {}
-    if (
-        not _selects_system(policy)
-        or spec.get("preDNAT")
-        or spec.get("doNotTrack")
-        or has_system_policy(scope)
-    ):
+    if not _selects_system(policy):
+        return
+    if spec.get("preDNAT") or spec.get("doNotTrack"):  # only for host endpoints
+        return
+    if has_system_policy(scope) or _tier_passes(spec.get("tier"), scope):
         return
 
-    tiers = {
-        tier["metadata"]["name"]: tier for group in GROUPS for tier in scope.anywhere(group, "Tier")
-    }
-    if value_at(tiers.get(spec.get("tier"), {}), "spec.defaultAction") == "Pass":
-        return
+    exempting = _policies_for_system_pods(scope)
+    for direction in _directions(spec):
+        rules: list[Object] = []
+        for other in exempting:
+            rules += value_at(other, f"spec.{direction}") or ()
 
-    policies = [
-        other for group in GROUPS for kind in KINDS for other in scope.anywhere(group, kind)
-    ]
-    exempting = [
-        other for other in policies if _selects_system(other) or "kube-system" in str(other)
-    ]
-    for direction in map(
-        str.lower, spec.get("types") or [*filter(spec.get, ("ingress", "egress"))] or ["ingress"]
-    ):
-        rules = [rule for other in exempting for rule in value_at(other, f"spec.{direction}") or ()]
         if not any(rule.get("action") in {"Allow", "Pass"} for rule in rules):
             yield denies_system(FieldPath(policy, ("spec", "selector")), direction)
+
+
+def _tier_passes(name: str | None, scope: Scope) -> bool:
+    """Returns whether a tier passes on the connections that none of its policies decides."""
+    tiers = {}
+    for group in GROUPS:
+        for tier in scope.anywhere(group, "Tier"):
+            tiers[tier["metadata"]["name"]] = tier
+    return bool(value_at(tiers.get(name, {}), "spec.defaultAction") == "Pass")
+
+
+def _policies_for_system_pods(scope: Scope) -> list[Object]:
+    """Returns the policies that may select the pods of kube-system."""
+    policies: list[Object] = []
+    for group in GROUPS:
+        for kind in KINDS:
+            policies += scope.anywhere(group, kind)
+    return [each for each in policies if _selects_system(each) or "kube-system" in str(each)]
+
+
+def _directions(spec: Object) -> list[str]:
+    """Returns the directions that a policy applies to. Without ``types``, they follow from its rules."""
+    if spec.get("types"):
+        return list(map(str.lower, spec["types"]))
+
+    with_rules = [direction for direction in ("ingress", "egress") if spec.get(direction)]
+    return with_rules or ["ingress"]
 
 
 def _selects_system(policy: Object) -> bool:

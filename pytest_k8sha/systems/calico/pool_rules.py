@@ -32,8 +32,9 @@ POOL_FIELDS = {
     "disabled",
     "disableBGPExport",
     *POOL_CHOICES,
+    "nodeSelector",
+    "namespaceSelector",
 }
-POOL_FIELDS |= {"nodeSelector", "namespaceSelector"}
 BLOCK_SIZES = {4: (20, 26, 32), 6: (116, 122, 128)}
 """The smallest, the default and the largest prefix length of a block, by IP version."""
 FAILSAFE_PORTS = {179: "BGP", 5473: "Typha"}
@@ -51,30 +52,29 @@ def overlap(first: object, second: object) -> bool:
     return networks[0].version == networks[1].version and networks[0].overlaps(networks[1])
 
 
-def _common(
+def _shared_pool_mistakes(
     spec: Object,
     at: FieldPath,
     choices: Mapping[str, Sequence[object]],
     occupied: Mapping[str, object],
 ) -> Iterator[Finding]:
-    """``occupied`` has the ranges that the pool must not overlap, by their description."""
-    yield from selector_mistakes(spec, at, BAD_POOL)
-    for name, allowed in choices.items():
-        if spec.get(name, "") not in (*allowed, "") and "$" not in str(spec[name]):
-            remedy = f"use one of {', '.join(str(v).lower() if isinstance(v, bool) else str(v) for v in allowed)}"
-            yield BAD_POOL.failed(
-                f"invalid-value:{name}", at / name, f"{name} cannot be {spec[name]}", remedy
-            )
+    """Checks what an IPPool and a pool of an Installation have in common.
 
-    if "$" in (cidr := str(spec.get("cidr", ""))):
+    ``choices`` has the allowed values by field. ``occupied`` has the ranges that the pool must not overlap, by their
+    description.
+    """
+    yield from selector_mistakes(spec, at, BAD_POOL)
+    yield from _invalid_choices(spec, at, choices)
+
+    cidr = str(spec.get("cidr", ""))
+    if "$" in cidr:  # a variable that is not substituted yet
         return
 
     try:
         network = ip_network(cidr)
     except ValueError as error:
-        yield BAD_POOL.failed(
-            "invalid-cidr", at / "cidr", str(error), "write a network such as 10.244.0.0/16"
-        )
+        remedy = "write a network such as 10.244.0.0/16"
+        yield BAD_POOL.failed("invalid-cidr", at / "cidr", str(error), remedy)
         return
 
     smallest, default, largest = BLOCK_SIZES[network.version]
@@ -85,16 +85,31 @@ def _common(
         yield BAD_POOL.failed("invalid-block-size", at / "blockSize", message, remedy)
     elif network.prefixlen > size and not spec.get("disabled"):
         message = f"the pool {cidr} is smaller than one block of /{size}"
-        yield BAD_POOL.failed(
-            "smaller-than-block", at / "cidr", message, "use a larger pool, or smaller blocks"
-        )
+        remedy = "use a larger pool, or smaller blocks"
+        yield BAD_POOL.failed("smaller-than-block", at / "cidr", message, remedy)
 
     for description, other in occupied.items():
         if overlap(cidr, other):
+            message = f"{cidr} overlaps {other}, {description}"
             remedy = "create a pool with an unused range, disable this one, and move its pods before you delete it"
-            yield BAD_POOL.failed(
-                "overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy
-            )
+            yield BAD_POOL.failed("overlap", at / "cidr", message, remedy)
+
+
+def _invalid_choices(
+    spec: Object, at: FieldPath, choices: Mapping[str, Sequence[object]]
+) -> Iterator[Finding]:
+    for name, allowed in choices.items():
+        value = spec.get(name, "")
+        if value == "" or value in allowed or "$" in str(value):
+            continue
+
+        message = f"{name} cannot be {value}"
+        remedy = f"use one of {', '.join(map(_as_yaml, allowed))}"
+        yield BAD_POOL.failed(f"invalid-value:{name}", at / name, message, remedy)
+
+
+def _as_yaml(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 @lint_rule(BAD_POOL, kinds=[(group, "IPPool") for group in GROUPS])
@@ -109,7 +124,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
         for index, entry in enumerate(value_at(configuration, "spec.serviceClusterIPs") or ()):
             occupied[f"serviceClusterIPs[{index}] of the BGPConfiguration"] = entry.get("cidr")
 
-    yield from _common(spec, at, POOL_CHOICES, occupied)
+    yield from _shared_pool_mistakes(spec, at, POOL_CHOICES, occupied)
     yield from unknown_fields(spec, POOL_FIELDS, at, BAD_POOL)
     if uses(pool, "ipipMode") and (uses(pool, "vxlanMode") or ":" in str(spec.get("cidr"))):
         message = f"IP in IP cannot be used with {'VXLAN' if uses(pool, 'vxlanMode') else 'IPv6'}"
@@ -158,7 +173,7 @@ def _installation_spec(at: FieldPath) -> Iterator[Finding]:
     for index, pool in enumerate(pools):
         location = at / "calicoNetwork" / "ipPools" / index
         earlier = {f"ipPools[{n}]": pools[n].get("cidr") for n in range(index)}
-        yield from _common(pool, location, INSTALLATION_CHOICES, earlier)
+        yield from _shared_pool_mistakes(pool, location, INSTALLATION_CHOICES, earlier)
         is_for_pods = "LoadBalancer" not in (pool.get("allowedUses") or ())
         lacks_bgp = needs_bgp and is_for_pods and network.get("bgp") == "Disabled"
         if lacks_bgp and "VXLAN" not in pool.get("encapsulation", ""):

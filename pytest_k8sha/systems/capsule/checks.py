@@ -128,23 +128,36 @@ def _covers_tenant(entry: Object, name: str, forbidden: Object) -> bool:
 
 
 def _fixes_pod_security(spec: Object, name: str) -> bool:
+    """Returns whether the Tenant ``name`` keeps its owners from choosing the Pod Security level of a namespace."""
     options = spec.get("namespaceOptions") or {}
     forbidden = options.get("forbiddenLabels") or {}
+    metadata = _namespace_metadata(options, name, forbidden)
+    patterns = [forbidden.get("deniedRegex"), *_enforced_labels(spec, name, forbidden)]
+
+    if options.get("managedMetadataOnly") or ENFORCE in (forbidden.get("denied") or ()):
+        return True
+    if any(ENFORCE in (entry.get("labels") or {}) for entry in metadata):
+        return True
+    return any(_may_match(pattern) for pattern in patterns if pattern)
+
+
+def _namespace_metadata(options: Object, name: str, forbidden: Object) -> list[Object]:
+    """Returns the metadata that Capsule adds to, or requires of, each new namespace of a Tenant."""
     metadata = [options.get("additionalMetadata") or {}, options.get("requiredMetadata") or {}]
-    metadata += [
-        e for e in options.get("additionalMetadataList") or [] if _covers_tenant(e, name, forbidden)
-    ]
-    rules = [rule for rule in spec.get("rules") or [] if _covers_tenant(rule, name, forbidden)]
-    entries = [entry for rule in rules for entry in value_at(rule, "enforce.metadata") or []]
-    patterns = [key for entry in entries for key in entry.get("labels") or {}]
-    return bool(
-        options.get("managedMetadataOnly")
-        or ENFORCE in (forbidden.get("denied") or ())
-        or any(ENFORCE in (entry.get("labels") or {}) for entry in metadata)
-        or any(
-            pattern and _may_match(pattern) for pattern in (forbidden.get("deniedRegex"), *patterns)
-        )
-    )
+    for entry in options.get("additionalMetadataList") or []:
+        if _covers_tenant(entry, name, forbidden):
+            metadata.append(entry)
+    return metadata
+
+
+def _enforced_labels(spec: Object, name: str, forbidden: Object) -> list[str]:
+    """Returns the patterns of the labels that the rules of a Tenant enforce in each new namespace."""
+    patterns: list[str] = []
+    for rule in spec.get("rules") or []:
+        if _covers_tenant(rule, name, forbidden):
+            for entry in value_at(rule, "enforce.metadata") or []:
+                patterns += entry.get("labels") or {}
+    return patterns
 
 
 def _may_match(pattern: str) -> bool:
@@ -188,7 +201,10 @@ def _not_ready(obj: Object) -> Iterator[Problem]:
     causes=[Cause("capsule-not-applied", "broken", "Capsule has not applied {object}")],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
-    """The check finds a Tenant or one of its namespaces that is not ready."""
+    """The check fails for a Tenant that has no status, is not ready, or has the status of an
+    earlier generation, and for each of its namespaces that is not ready. A Tenant is not evaluated
+    if it is being deleted, or if its version of Capsule reports no condition `Ready`.
+    """
     yield from _not_ready(tenant)
     for space in value_at(tenant, "status.spaces") or []:
         ready = condition({"status": space}, "Ready")
@@ -263,7 +279,9 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
     causes=[Cause("capsule-not-applied")],
 )
 def check_replication(replication: Object) -> Iterator[Problem]:
-    """The check finds a GlobalTenantResource that is not ready, or is cordoned."""
+    """The check fails for a GlobalTenantResource that is cordoned, has no status, is not ready, or
+    has the status of an earlier generation.
+    """
     if value_at(replication, "spec.cordoned"):
         yield Problem(
             "it is cordoned, so new namespaces do not get its objects",

@@ -132,13 +132,15 @@ class CapsuleModel(OperatedModel):
         if value_at(obj, "spec.resourceQuotas.scope") != "Namespace":
             quotas += value_at(obj, "spec.resourceQuotas.items") or []
 
-        unscoped = [
-            quota.get("hard") or {}
-            for quota in quotas
-            if not quota.keys() & {"scopes", "scopeSelector"}
-        ]
-        names = [name for hard in unscoped for name in hard]
-        return {name: min(parse(hard[name]) for hard in unscoped if name in hard) for name in names}
+        lowest: dict[str, Fraction] = {}
+        for quota in quotas:
+            if "scopes" in quota or "scopeSelector" in quota:  # it limits only some objects
+                continue
+
+            for name, text in (quota.get("hard") or {}).items():
+                limit = parse(text)
+                lowest[name] = min(limit, lowest.get(name, limit))
+        return lowest
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
         return bool(labels_of(obj).keys() & {MANAGED_BY, CREATED_BY, *GENERATED})

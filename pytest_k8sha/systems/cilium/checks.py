@@ -55,7 +55,8 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     the operator.
     """
     scope = ClusterScope(cluster, {"DaemonSet", "Deployment"}, settings.CONFIG_MAP)
-    require(config_maps := settings.config_maps(scope), f"ConfigMap {settings.CONFIG_MAP}")
+    config_maps = settings.config_maps(scope)
+    require(config_maps, f"ConfigMap {settings.CONFIG_MAP}")
     for config_map in config_maps:
         judge_object(judge, config_map, scope, settings.config_map_mistakes)
 
@@ -83,8 +84,11 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
 
     - an agent that is missing or not ready;
     - an Envoy that is not ready, or missing although a policy has HTTP rules;
-    - a node without addresses;
+    - a node for which the operator has no addresses;
     - a pod that Cilium does not manage, or whose endpoint is stuck.
+
+    Pods that are less than two minutes old may still be starting, and are not reported. A node
+    without pods is skipped. If no pod has the label `k8s-app=cilium`, the check is inconclusive.
     """
     scope = ClusterScope(
         cluster, {"CiliumEndpoint", "CiliumNode", "Pod", *policy_rules.KINDS}, settings.CONFIG_MAP
@@ -154,10 +158,8 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
     """The check reports the errors of LNT-053 in Services."""
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)
-    require(
-        services := list(filter(cluster_mesh.is_annotated, scope.objects("", "Service"))),
-        "global Service",
-    )
+    services = [obj for obj in scope.objects("", "Service") if cluster_mesh.is_annotated(obj)]
+    require(services, "global Service")
     for service in services:
         judge_object(judge, service, scope, cluster_mesh.service_mistakes)
 
@@ -184,56 +186,58 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
     for it, as Cilium's chart writes for a peer with an IP address. Otherwise, list them under
     `networks` in the federation plan.
     """
-    local = cluster_mesh.member_of(read_local := cluster_reader(cluster))
+    read_local = cluster_reader(cluster)
+    local = cluster_mesh.member_of(read_local)
     if local is None:
         raise NotEvaluated(
             f"there is no cluster-id in {settings.CONFIG_MAP}, so the cluster is in no mesh"
         )
 
-    declared = {
-        name
-        for net in federation_plan.networks
-        if cluster.name in net.clusters
-        for name in net.clusters
-    }
+    declared: set[str] = set()
+    for network in federation_plan.networks:
+        if cluster.name in network.clusters:
+            declared.update(network.clusters)
+
     services = {}
     unseen = set(local.peers)
     is_complete = not fleet.broken
     for name in sorted(fleet.keys() - {cluster.name}):
+        about = ObjectRef.for_name(name, "Cluster")
         try:
             read = cluster_reader(fleet[name])
             other = cluster_mesh.member_of(read)
             if other is None:
                 continue
-            if name in declared or other.name in local.peers or local.name in other.peers:
-                judge.add([cluster_mesh.compare_identities(local, other, name)])
+
             # Each direction has its own configuration.
-            if name in declared or other.name in local.peers:
-                hidden, unseen = cluster_mesh.local_namespaces(read), unseen - {other.name}
+            is_peer = name in declared or other.name in local.peers
+            if is_peer or local.name in other.peers:
+                judge.add([cluster_mesh.compare_identities(local, other, name)])
+
+            if is_peer:
+                hidden = cluster_mesh.local_namespaces(read)
+                unseen.discard(other.name)
                 services[name] = [
                     obj for obj in read("", "Service") if obj["metadata"]["namespace"] not in hidden
                 ]
             else:
                 reason = "not known as a peer; if it is one, list both under `networks` in the federation plan"
-                judge.skipped(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
+                judge.skipped(f"cluster {name}", reason, about=about)
         except K8shaError as error:
-            judge.inconclusive(
-                f"cluster {name}",
-                f"could not be read: {error}",
-                about=ObjectRef.for_name(name, "Cluster"),
-            )
+            judge.inconclusive(f"cluster {name}", f"could not be read: {error}", about=about)
             is_complete = False
 
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")
 
     judge.add(cluster_mesh.api_servers(read_local))
-    for service in filter(
-        cluster_mesh.is_global, cluster.resource("v1", "Service").list() if services else ()
-    ):
-        judge.add(
-            [cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)]
-        )
+    if not services:
+        return
+
+    complete = is_complete and not unseen
+    for service in cluster.resource("v1", "Service").list():
+        if cluster_mesh.is_global(service):
+            judge.add([cluster_mesh.compare_service(service, services, complete=complete)])
 
 
 CHECKS = [check_settings, check_nodes, check_policies, check_global_services, check_mesh]

@@ -71,27 +71,21 @@ _RULES = (REJECTED, NO_EFFECT, NOT_REDUNDANT, NOT_SHARED)
 
 @lint_rule(*_RULES, files=_VALUES)
 def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
-    """``at`` is the location of the values."""
+    """Checks the values of Cilium's chart, which are at the location ``at``."""
     values = value_of(at)
 
     def location(name: str) -> FieldPath:
         return replace(at, path=(*at.path, *name.split(".")))
 
-    explicit = {
-        key: value
-        for key, name in NAMES.items()
-        if (value := value_at(values, name)) not in (None, "")
-    }
-    texts = {
-        key: str(value).lower() if isinstance(value, bool) else str(value)
-        for key, value in explicit.items()
-    }
-    settings = Settings(
-        texts, {key: location(NAMES[key]) for key in explicit}, names=NAMES, partial=True
-    )
+    explicit = _explicit_settings(values)
+    locations = {key: location(NAMES[key]) for key in explicit}
+    settings = Settings(explicit, locations, names=NAMES, partial=True)
     yield from identity_mistakes(settings)
-    if not any(value_at(values, name) not in (None, False, "none", {}) for name in PRESETS):
+
+    has_preset = any(value_at(values, name) not in (None, False, "none", {}) for name in PRESETS)
+    if not has_preset:
         yield from agent_mistakes(settings)
+
     if "tunnel" in explicit:
         message = "Cilium 1.15 and later have no value tunnel"
         remedy = "use routingMode and tunnelProtocol"
@@ -101,6 +95,18 @@ def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
         message = "the operator has one replica"
         remedy = "run two, if the cluster has more than one node"
         yield NOT_REDUNDANT.failed("one-replica", location("operator.replicas"), message, remedy)
+
+
+def _explicit_settings(values: Object) -> dict[str, str]:
+    """Returns the settings that the values set, as cilium-config would have them."""
+    settings = {}
+    for key, name in NAMES.items():
+        value = value_at(values, name)
+        if isinstance(value, bool):
+            settings[key] = str(value).lower()
+        elif value not in (None, ""):
+            settings[key] = str(value)
+    return settings
 
 
 @lint_rule(*_RULES, kinds=RELEASE_KINDS)

@@ -14,19 +14,24 @@ LEASE = "cilium-operator-resource-lock"
 
 
 def holder_among(identity: str, pods: Sequence[Object]) -> Object | None:
-    """The identity is a host name with a random suffix. On the host network, that is the name of the node, with or
-    without its domain."""
+    """Returns the pod that holds a Lease under this identity; None unless exactly one pod fits.
+
+    The identity is a host name with a random suffix. On the host network, that is the name of the node, with or
+    without its domain.
+    """
     host = identity.rpartition("-")[0]
-    names = [
-        pod["spec"].get("nodeName", "") if pod["spec"].get("hostNetwork") else name_of(pod)
-        for pod in pods
-    ]
-    matches = [pod for pod, name in zip(pods, names, strict=True) if name == host] or [
-        pod
-        for pod, name in zip(pods, names, strict=True)
-        if name.partition(".")[0] == host.partition(".")[0]
-    ]
+    matches = [pod for pod in pods if _host_name(pod) == host]
+    if not matches:
+        without_domain = host.partition(".")[0]
+        matches = [pod for pod in pods if _host_name(pod).partition(".")[0] == without_domain]
+
     return matches[0] if host and len(matches) == 1 else None
+
+
+def _host_name(pod: Object) -> str:
+    if pod["spec"].get("hostNetwork"):
+        return str(pod["spec"].get("nodeName", ""))
+    return name_of(pod)
 
 
 def _leader(cluster: Cluster, pods: Sequence[Object]) -> Object | None:

@@ -40,41 +40,50 @@ def _needs_envoy_pods(scope: Scope) -> bool:
 
 
 def node_problems(scope: Scope, now: datetime) -> Iterator[tuple[str, list[Problem]]]:
-    """Yields each node that has a CiliumNode or an agent. A node that is not ready is left to other checks, unless
-    its agent may be the cause."""
-    endpoints = {
-        _key(endpoint): endpoint for endpoint in scope.objects("cilium.io", "CiliumEndpoint")
-    }
+    """Yields each node that has a CiliumNode or an agent, with its problems. A node that is not ready is left to
+    other checks, unless its agent may be the cause."""
+    endpoints = {_key(obj): obj for obj in scope.objects("cilium.io", "CiliumEndpoint")}
     pods: dict[str, list[Object]] = defaultdict(list)
+    nodes_with_agent = set()
     for pod in scope.objects("", "Pod"):
-        pods[pod["spec"].get("nodeName", "")].append(pod)
+        node = pod["spec"].get("nodeName", "")
+        pods[node].append(pod)
+        if node and is_agent(pod):
+            nodes_with_agent.add(node)
 
     cilium_nodes = scope.by_name("cilium.io", "CiliumNode")
-    agents = {node: [p for p in on_node if is_agent(p)] for node, on_node in pods.items()}
     needs_envoy = _needs_envoy_pods(scope)
-    for node in sorted({*cilium_nodes, *(node for node in agents if node and agents[node])}):
-        problems = []
-        node_agents = agents.get(node)
-        if node_agents and not any(map(is_ready, node_agents)) and _is_settled(node_agents[0], now):
-            remedy = f"read the log of pod {_key(node_agents[0])}"
-            problems.append(Problem("its agent is not ready", "agent-not-ready", remedy=remedy))
-
-        is_expected = needs_envoy and any(_is_settled(agent, now) for agent in node_agents or ())
-        problems += _envoy_problems(pods[node], now, is_expected=is_expected)
-        error = value_at(cilium_nodes.get(node), "status.ipam.operator-status.error")
-        if error:
-            remedy = "add a range to the pool of pod addresses, and do not change the existing ones"
-            message = f"the operator cannot give it addresses: {redact_text(error)}"
-            problems.append(Problem(message, "no-addresses", remedy=remedy))
-
-        managed = [
-            p
-            for p in pods[node]
-            if not p["spec"].get("hostNetwork") and is_serving(p) and _is_settled(p, now)
+    for node in sorted({*cilium_nodes, *nodes_with_agent}):
+        agents = [pod for pod in pods[node] if is_agent(pod)]
+        expects_envoy = needs_envoy and any(_is_settled(agent, now) for agent in agents)
+        problems = [
+            *_agent_problems(agents, now),
+            *_envoy_problems(pods[node], now, is_expected=expects_envoy),
+            *_address_problems(cilium_nodes.get(node)),
         ]
         if endpoints:  # Cilium can be configured to create none
+            managed = [pod for pod in pods[node] if _needs_endpoint(pod, now)]
             problems += _endpoint_problems(managed, endpoints)
+
         yield node, problems
+
+
+def _needs_endpoint(pod: Object, now: datetime) -> bool:
+    return not pod["spec"].get("hostNetwork") and is_serving(pod) and _is_settled(pod, now)
+
+
+def _agent_problems(agents: Sequence[Object], now: datetime) -> Iterator[Problem]:
+    if agents and not any(map(is_ready, agents)) and _is_settled(agents[0], now):
+        remedy = f"read the log of pod {_key(agents[0])}"
+        yield Problem("its agent is not ready", "agent-not-ready", remedy=remedy)
+
+
+def _address_problems(cilium_node: Object | None) -> Iterator[Problem]:
+    error = value_at(cilium_node, "status.ipam.operator-status.error")
+    if error:
+        message = f"the operator cannot give it addresses: {redact_text(error)}"
+        remedy = "add a range to the pool of pod addresses, and do not change the existing ones"
+        yield Problem(message, "no-addresses", remedy=remedy)
 
 
 def _envoy_problems(

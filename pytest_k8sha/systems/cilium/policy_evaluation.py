@@ -73,23 +73,34 @@ IGNORED_LABELS = (
 
 
 def read(view: ClusterView) -> Cilium | None:
+    """Reads Cilium's policies and settings. Returns None if the cluster has neither."""
     policies = [
-        obj
-        for kind in ("", "Clusterwide")
-        for obj in view.objects("cilium.io", f"Cilium{kind}NetworkPolicy")
+        *view.objects("cilium.io", "CiliumNetworkPolicy"),
+        *view.objects("cilium.io", "CiliumClusterwideNetworkPolicy"),
     ]
-    config_maps = [obj.get("data") or {} for obj in view.settings(name="cilium-config")]
-    settings = [
-        {key: data[key].strip() for key in SETTINGS if data.get(key)} for data in config_maps
-    ]
-    if any(each != settings[0] for each in settings):
-        raise NotEvaluated("several ConfigMaps named cilium-config have different policy settings")
-    if settings and "label-prefix-file" in settings[0]:
-        raise NotEvaluated("label-prefix-file in cilium-config decides which labels policies see")
-    if not (policies or settings):
+    settings = _read_settings(view)
+    if not policies and settings is None:
         return None
 
-    return Cilium(view, policies, settings[0] if settings else None)
+    return Cilium(view, policies, settings)
+
+
+def _read_settings(view: ClusterView) -> dict[str, str] | None:
+    """Returns the settings in cilium-config that affect policies; None if there is no such ConfigMap."""
+    found = []
+    for config_map in view.settings(name="cilium-config"):
+        data = config_map.get("data") or {}
+        found.append({key: data[key].strip() for key in SETTINGS if data.get(key)})
+
+    if not found:
+        return None
+
+    settings = found[0]
+    if any(other != settings for other in found):
+        raise NotEvaluated("several ConfigMaps named cilium-config have different policy settings")
+    if "label-prefix-file" in settings:
+        raise NotEvaluated("label-prefix-file in cilium-config decides which labels policies see")
+    return settings
 
 
 class Cilium(NetworkPlugin):
@@ -107,19 +118,13 @@ class Cilium(NetworkPlugin):
         elif settings.get("cluster-id", "0") != "0":
             self.assumption = "the cluster has an ID for a mesh; pods of other clusters are not considered as clients"
 
+        # The setting `labels` has patterns for the labels of an identity. Those with a leading ! are left out.
         custom = [entry.removeprefix("k8s:") for entry in self._settings.get("labels", "").split()]
         kept = [entry for entry in custom if not entry.startswith("!")]
+        ignored = [entry[1:] for entry in custom if entry.startswith("!")]
         self._keeps_only_listed = bool(kept)
-        try:
-            self._kept = [re.compile(entry) for entry in (*KEPT_LABELS, *kept)]
-            self._ignored = [
-                re.compile(e)
-                for e in (IGNORED_LABELS, *(e[1:] for e in custom if e.startswith("!")))
-            ]
-        except re.error as error:
-            raise NotEvaluated(
-                f"labels in cilium-config has a pattern that cannot be read: {error}"
-            ) from error
+        self._kept = _label_patterns([*KEPT_LABELS, *kept])
+        self._ignored = _label_patterns([IGNORED_LABELS, *ignored])
 
         self._cidrs_match_pods = "pods" in self._settings.get("policy-cidr-match-mode", "")
         self._policies: dict[tuple[str, Direction], list[CompiledPolicy]] = {}
@@ -173,91 +178,91 @@ class Cilium(NetworkPlugin):
                 _validate(
                     obj, has_proxy=self._settings.get("enable-l7-proxy", "").lower() != "false"
                 )
-            return [self._spec(spec, name, namespace, direction) for spec in for_pods]
+            return [self._compile_spec(spec, name, namespace, direction) for spec in for_pods]
         except MALFORMED as error:
             doubt = Unknown(f"{name}, which is not valid ({str(error).splitlines()[0]})")
             return [CompiledPolicy(name, doubt, (Step(doubt, "deny"), Step(doubt, "allow")))]
 
-    def _spec(
+    def _compile_spec(
         self, spec: Object, name: str, namespace: str, direction: Direction
     ) -> CompiledPolicy:
+        """Converts one spec of the policy ``name`` into a step that denies, and a step for each allow rule."""
         field = direction.lower()
-        subject = ends(direction)[0]
-        selector = Selector.model_validate(spec["endpointSelector"])
-        if namespace and selector.match_labels:  # the policy's own namespace replaces another one
-            labels = {
-                key: value
-                for key, value in selector.match_labels.items()
-                if key != f"k8s:{NAMESPACE}"
-            }
-            selector = selector.model_copy(update={"match_labels": labels})
-
-        selects = assign(selected(selector, subject), self._label)
+        selects = self._selects(spec, namespace, ends(direction)[0])
         allow = spec.get(field) or ()
         deny = spec.get(f"{field}Deny") or ()
-        allows, denials = (
-            [self._rule(r, name, namespace, direction) for r in rules] for rules in (allow, deny)
-        )
+        allows = [self._compile_rule(rule, name, namespace, direction) for rule in allow]
+        denials = [self._compile_rule(rule, name, namespace, direction) for rule in deny]
+
         doubts = unknown_fields(spec, SPEC_FIELDS, name)
+        denials += doubts
         # A requirement restricts the rules of all policies, in the versions that still support it.
-        requires = any(rule.get("fromRequires") or rule.get("toRequires") for rule in allow)
-        denies = any_of(
-            [*denials, *doubts, requires and Unknown(f"fromRequires or toRequires of {name}")]
-        )
+        if any(rule.get("fromRequires") or rule.get("toRequires") for rule in allow):
+            denials.append(Unknown(f"fromRequires or toRequires of {name}"))
+
         isolates = (spec.get("enableDefaultDeny") or {}).get(field) is not False
-        isolates = isolates or self._settings.get("enable-non-default-deny-policies") == "false"
+        if self._settings.get("enable-non-default-deny-policies") == "false":
+            isolates = True
+
         certain: Condition = Unknown(doubts[0].reason) if doubts else True
-        steps = [Step(all_of([selects, certain, denies]), "deny")]
+        steps = [Step(all_of([selects, certain, any_of(denials)]), "deny")]
+        why = f"{field}: allowed by {name}"
         for number, when in enumerate([*allows, *doubts]):
-            rule = (
-                _ingress_rule(name, allow, number)
-                if direction == "Ingress" and allow[number:]
-                else None
-            )
-            steps.append(
-                Step(all_of([selects, when]), "allow", f"{field}: allowed by {name}", rule=rule)
-            )
+            rule = None
+            if direction == "Ingress" and number < len(allow):
+                rule = _ingress_rule(name, allow, number)
+            steps.append(Step(all_of([selects, when]), "allow", why, rule=rule))
 
-        return CompiledPolicy(
-            name, all_of([selects, isolates and bool(allow or deny)]), tuple(steps)
-        )
+        has_rules = bool(allow or deny)
+        return CompiledPolicy(name, all_of([selects, isolates, has_rules]), tuple(steps))
 
-    def _rule(self, rule: Object, name: str, namespace: str, direction: Direction) -> Condition:
+    def _selects(self, spec: Object, namespace: str, end: End) -> Condition:
+        """Returns the pods that the endpointSelector of a spec selects."""
+        selector = Selector.model_validate(spec["endpointSelector"])
+        if namespace and selector.match_labels:  # the policy's own namespace replaces another one
+            labels = dict(selector.match_labels)
+            labels.pop(f"k8s:{NAMESPACE}", None)
+            selector = selector.model_copy(update={"match_labels": labels})
+
+        return assign(selected(selector, end), self._label)
+
+    def _compile_rule(
+        self, rule: Object, name: str, namespace: str, direction: Direction
+    ) -> Condition:
+        """Returns the connections that a rule of the policy ``name`` matches."""
         prefix = "from" if direction == "Ingress" else "to"
-        other = ends(direction)[1]
-        fields = {
-            *(prefix + kind for kind in PEERS),
-            f"{prefix}Requires",
-            "toPorts",
-            "icmps",
-            "authentication",
-        }
+        peer_fields = [prefix + kind for kind in PEERS]
+        fields = {*peer_fields, f"{prefix}Requires", "toPorts", "icmps", "authentication"}
         doubts = unknown_fields(rule, fields, name)
         if doubts:
             return doubts[0]
 
-        kinds = [kind for kind in PEERS if rule.get(prefix + kind) is not None]
-        entries = [(kind, entry) for kind in kinds for entry in rule[prefix + kind]]
+        entries = []
+        has_empty_list = False
+        for kind in PEERS:
+            peers = rule.get(prefix + kind)
+            if peers is not None:
+                entries += [(kind, entry) for entry in peers]
+                has_empty_list |= not peers
+
         if rule.get("icmps") or not (entries or rule.get("toPorts")):
             return False  # an empty rule only isolates the pod
 
-        peers = (
-            any_of(self._peer(kind, entry, name, namespace, other) for kind, entry in entries)
-            if kinds
-            else True
-        )
-        if any(not rule[prefix + kind] for kind in kinds):
-            peers = all_of(
-                [peers if entries else True, Unknown(f"an empty list of peers in {name}")]
+        parts: list[Condition] = []
+        if entries:
+            other = ends(direction)[1]
+            parts.append(
+                any_of(self._peer(kind, entry, name, namespace, other) for kind, entry in entries)
             )
+        if has_empty_list:
+            parts.append(Unknown(f"an empty list of peers in {name}"))
+        if rule.get("toPorts"):
+            parts.append(any_of(_ports(entry, name, direction) for entry in rule["toPorts"]))
 
-        ports = not rule.get("toPorts") or any_of(
-            _ports(entry, name, direction) for entry in rule["toPorts"]
-        )
-        is_authenticated = (rule.get("authentication") or {}).get("mode", "disabled") != "disabled"
-        return all_of(
-            [peers, ports, Unknown(f"the authentication of {name}") if is_authenticated else True]
-        )
+        authentication = rule.get("authentication") or {}
+        if authentication.get("mode", "disabled") != "disabled":
+            parts.append(Unknown(f"the authentication of {name}"))
+        return all_of(parts)
 
     def _peer(
         self, kind: str, entry: Object | str, name: str, namespace: str, end: End
@@ -332,19 +337,32 @@ class Cilium(NetworkPlugin):
         return None
 
     def _is_kept(self, key: str) -> bool:
-        kept = max(
-            (match.end() for pattern in self._kept if (match := pattern.match(key))), default=0
-        )
-        ignored = min(
-            (match.end() for pattern in self._ignored if (match := pattern.match(key))), default=0
-        )
-        return kept > ignored or not (ignored or self._keeps_only_listed)
+        """Returns whether a label is part of a pod's identity. Where both kinds of pattern match, the longer wins."""
+        kept = max(_match_lengths(self._kept, key), default=0)
+        ignored = min(_match_lengths(self._ignored, key), default=0)
+        if kept > ignored:
+            return True
+        return not ignored and not self._keeps_only_listed
+
+
+def _label_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
+    try:
+        return [re.compile(pattern) for pattern in patterns]
+    except re.error as error:
+        problem = f"labels in cilium-config has a pattern that cannot be read: {error}"
+        raise NotEvaluated(problem) from error
+
+
+def _match_lengths(patterns: Sequence[re.Pattern[str]], key: str) -> list[int]:
+    matches = [pattern.match(key) for pattern in patterns]
+    return [match.end() for match in matches if match]
 
 
 def _validate(obj: Object, *, has_proxy: bool) -> None:
     """Raises ValueError for a policy that the operator has marked as invalid, or that the agent rejects."""
-    for condition in (obj.get("status") or {}).get("conditions") or ():
-        if (condition.get("type"), condition.get("status")) == ("Valid", "False"):
+    status = obj.get("status") or {}
+    for condition in status.get("conditions") or ():
+        if condition.get("type") == "Valid" and condition.get("status") == "False":
             raise ValueError(redact_text(condition.get("message")) or "see its status")
 
     for mistake in rejections(dict(obj)):
@@ -352,11 +370,16 @@ def _validate(obj: Object, *, has_proxy: bool) -> None:
         if not mistake.severity and (mistake.code != "no-rule" or len(specs(obj)) > 1):
             raise ValueError(mistake.seen)
 
-    rules = (rule for spec in specs(obj) for field in RULE_LISTS for rule in spec.get(field) or ())
-    if not has_proxy and any(
-        entry.get("rules") for rule in rules for entry in rule.get("toPorts") or ()
-    ):
+    if not has_proxy and any(map(_has_layer_7_rules, specs(obj))):
         raise ValueError("it has layer 7 rules, but enable-l7-proxy is false in cilium-config")
+
+
+def _has_layer_7_rules(spec: Object) -> bool:
+    for field in RULE_LISTS:
+        for rule in spec.get(field) or ():
+            if any(entry.get("rules") for entry in rule.get("toPorts") or ()):
+                return True
+    return False
 
 
 def _ingress_rule(policy: str, rules: Sequence[Object], number: int) -> AllowRule:

@@ -51,8 +51,12 @@ ENTITIES = {
     "init",
     "kube-apiserver",
     "none",
+    "remote-node",
+    "unmanaged",
+    "world",
+    "world-ipv4",
+    "world-ipv6",
 }
-ENTITIES |= {"remote-node", "unmanaged", "world", "world-ipv4", "world-ipv6"}
 DERIVED_LABELS = ("io.cilium.", "io.kubernetes.")
 """The prefixes of labels that an identity has and its pod does not."""
 
@@ -65,12 +69,11 @@ def _specs(policy: Object) -> Iterator[tuple[Object, FieldPath]]:
 
 
 def _rules(policy: Object) -> Iterator[tuple[str, Object, FieldPath]]:
+    """Yields each rule of a policy, with the name of its list and its location."""
     for spec, at in _specs(policy):
         for field in RULE_LISTS:
-            yield from (
-                (field, rule, at / field / index)
-                for index, rule in enumerate(spec.get(field) or ())
-            )
+            for index, rule in enumerate(spec.get(field) or ()):
+                yield field, rule, at / field / index
 
 
 _invalid = INVALID_POLICY.failed
@@ -103,89 +106,90 @@ def rejections(policy: Object) -> Iterator[Finding]:
 
 
 def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Finding]:
-    peers, prefix = (SOURCES, "from") if field.startswith("ingress") else (TARGETS, "to")
+    is_ingress = field.startswith("ingress")
+    peers = SOURCES if is_ingress else TARGETS
+    prefix = "from" if is_ingress else "to"
     allowed = {*peers, f"{prefix}Requires", "toPorts", "icmps", "authentication"}
     yield from unknown_fields(rule, allowed, at, INVALID_POLICY)
-    for fields in (peers, ("icmps", "toPorts")):
-        used = [name for name in fields if rule.get(name)]
+
+    for exclusive in (peers, ("icmps", "toPorts")):
+        used = [name for name in exclusive if rule.get(name)]
         if len(used) > 1:
             message = f"one rule cannot combine {' and '.join(used)}"
-            yield _invalid(
-                "combined-fields", at / used[1], message, "write a separate rule for each"
-            )
+            remedy = "write a separate rule for each"
+            yield _invalid("combined-fields", at / used[1], message, remedy)
 
     for entity in rule.get(f"{prefix}Entities") or ():
         if entity not in ENTITIES:
+            message = f"there is no entity {entity}"
             remedy = f"use one of {', '.join(sorted(ENTITIES))}"
-            yield _invalid(
-                "unknown-entity", at / f"{prefix}Entities", f"there is no entity {entity}", remedy
-            )
+            yield _invalid("unknown-entity", at / f"{prefix}Entities", message, remedy)
 
-    sets = (entry["cidr"] for entry in rule.get(f"{prefix}CIDRSet") or () if "cidr" in entry)
-    for cidr in (*(rule.get(f"{prefix}CIDR") or ()), *sets):
+    cidrs = list(rule.get(f"{prefix}CIDR") or ())
+    cidrs += [entry["cidr"] for entry in rule.get(f"{prefix}CIDRSet") or () if "cidr" in entry]
+    for cidr in cidrs:
+        if "$" in cidr:  # a variable that is not substituted yet
+            continue
         try:
-            ip_network("::/0" if "$" in cidr else cidr, strict=False)
+            ip_network(cidr, strict=False)
         except ValueError:
-            yield _invalid(
-                "invalid-cidr", at, f"{cidr} is not a CIDR", "write a CIDR such as 10.0.0.0/8"
-            )
+            remedy = "write a CIDR such as 10.0.0.0/8"
+            yield _invalid("invalid-cidr", at, f"{cidr} is not a CIDR", remedy)
 
     for index, entry in enumerate(rule.get("toPorts") or ()):
-        layer7 = entry.get("rules") or {}
-        ports = entry.get("ports") or ()
-        location = at / "toPorts" / index
-        if any(not isinstance(port.get("port", ""), str) for port in ports):
-            message = "a port must be a string"
-            yield _invalid(
-                "port-not-quoted", location / "ports", message, 'quote it, as in port: "80"'
-            )
+        yield from _port_rejections(field, entry, at / "toPorts" / index)
 
-        if layer7.get("http") and any(port.get("protocol") != "TCP" for port in ports):
-            message = "HTTP rules need the protocol TCP"
-            yield _invalid("http-without-tcp", location / "ports", message, "set protocol: TCP")
 
-        numbers = [port.get("port") or "0" for port in ports]
-        is_range = any(port.get("endPort") for port in ports)
-        if (any(layer7.values()) and "0" in numbers) or (
-            layer7.get("dns") and (is_range or not ports)
-        ):
-            message = "layer 7 rules cannot have the port 0, and DNS rules need single ports"
-            yield _invalid(
-                "layer-7-without-port",
-                location,
-                message,
-                'list each port, as in ports: [{port: "53"}]',
-            )
+def _port_rejections(field: str, entry: Object, at: FieldPath) -> Iterator[Finding]:
+    """Checks one entry of ``toPorts``. ``field`` names the list that its rule is in."""
+    layer7 = entry.get("rules") or {}
+    ports = entry.get("ports") or ()
+    if any(not isinstance(port.get("port", ""), str) for port in ports):
+        message = "a port must be a string"
+        yield _invalid("port-not-quoted", at / "ports", message, 'quote it, as in port: "80"')
 
-        if layer7.get("dns") and layer7.get("http"):
-            message = "one entry of toPorts cannot combine DNS and HTTP rules"
-            yield _invalid(
-                "combined-fields", location / "rules", message, "write a separate entry for each"
-            )
+    if layer7.get("http") and any(port.get("protocol") != "TCP" for port in ports):
+        message = "HTTP rules need the protocol TCP"
+        yield _invalid("http-without-tcp", at / "ports", message, "set protocol: TCP")
 
-        if layer7.get("dns") and field == "ingress":
-            message = "DNS rules apply only to egress"
-            yield _invalid("dns-on-ingress", location / "rules", message, "move them to egress")
+    numbers = [port.get("port") or "0" for port in ports]
+    is_range = any(port.get("endPort") for port in ports)
+    has_rules_on_port_0 = any(layer7.values()) and "0" in numbers
+    lacks_dns_port = layer7.get("dns") and (is_range or not ports)
+    if has_rules_on_port_0 or lacks_dns_port:
+        message = "layer 7 rules cannot have the port 0, and DNS rules need single ports"
+        remedy = 'list each port, as in ports: [{port: "53"}]'
+        yield _invalid("layer-7-without-port", at, message, remedy)
+
+    if layer7.get("dns") and layer7.get("http"):
+        message = "one entry of toPorts cannot combine DNS and HTTP rules"
+        yield _invalid("combined-fields", at / "rules", message, "write a separate entry for each")
+
+    if layer7.get("dns") and field == "ingress":
+        message = "DNS rules apply only to egress"
+        yield _invalid("dns-on-ingress", at / "rules", message, "move them to egress")
 
 
 @lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[("cilium.io", kind) for kind in KINDS])
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")
-    if valid.get("status") == "False" and not any(
-        m.rule is INVALID_POLICY and not m.severity for m in mistakes
-    ):
+    # The operator's report would only repeat an error that was found here.
+    has_error = any(each.rule is INVALID_POLICY and not each.severity for each in mistakes)
+    if valid.get("status") == "False" and not has_error:
         message = f"the operator reports that it is invalid: {redact_text(valid.get('message', 'see its status'))}"
-        mistakes.append(
-            _invalid(
-                "reported-invalid", FieldPath(policy), message, "correct what the message names"
-            )
-        )
+        remedy = "correct what the message names"
+        mistakes.append(_invalid("reported-invalid", FieldPath(policy), message, remedy))
 
     yield from mistakes
+    yield from _unused_selectors(policy, scope)
+
+
+def _unused_selectors(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds an endpointSelector that selects no pod."""
     namespace = policy["metadata"].get("namespace", "") if policy["kind"] == KINDS[0] else None
     if namespace is None and not is_cluster(scope):
-        return
+        return  # manifests do not show all the pods that a cluster-wide policy can select
 
     for spec, at in _specs(policy):
         selector = _on_pod_labels(spec.get("endpointSelector") or {})
@@ -195,42 +199,54 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
         pods = [pod for pod in scope.pods if namespace in {None, pod.namespace}]
         if pods and not any(selects(selector, pod.labels) for pod in pods):
             where = f" in {namespace}" if namespace else ""
-            message = f"its endpointSelector selects no pod{where}{'' if is_cluster(scope) else ' of these manifests'}"
+            origin = "" if is_cluster(scope) else " of these manifests"
+            message = f"its endpointSelector selects no pod{where}{origin}"
             remedy = "use the labels of the pods that it is meant for"
             yield UNUSED_POLICY.failed("selects-no-pod", at / "endpointSelector", message, remedy)
 
 
 @lint_rule(CUTS_OFF_SYSTEM, kinds=[("cilium.io", KINDS[1])])
 def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
-    """Any rule turns on the default deny of its direction, and an empty rule allows nothing."""
-    specs = [
-        (spec, p)
-        for kind in KINDS
-        for p in scope.anywhere("cilium.io", kind)
-        for spec, _ in _specs(p)
-    ]
-    exempting = [
-        s
-        for s, p in specs
-        if (p["kind"] == KINDS[1] and _selects_all(s)) or "kube-system" in str(p)
-    ]
+    """Finds a cluster-wide policy that also cuts off the pods of kube-system."""
+    exempting = _specs_for_system_pods(scope)
     for spec, at in _specs(policy):
-        for direction, peers in (("ingress", "fromEntities"), ("egress", "toEntities")):
-            on_all_ports = [
-                rule
-                for rule in spec.get(f"{direction}Deny") or ()
-                if not {"toPorts", "icmps"} & {*rule}
-            ]
-            denied = {entity for rule in on_all_ports for entity in rule.get(peers) or ()}
+        for direction in ("ingress", "egress"):
+            denied = _denied_entities(spec, direction)
+            # Any rule turns on the default deny of its direction, and an empty rule allows nothing.
             has_rule = spec.get(direction) or spec.get(f"{direction}Deny")
             is_default = has_rule and value_at(spec, f"enableDefaultDeny.{direction}") is not False
-            is_exempt = has_system_policy(scope) or any(
-                any(other.get(direction) or ()) for other in exempting
-            )
-            if _selects_all(spec) and (
-                denied & {"all", "cluster"} or (is_default and not is_exempt)
-            ):
+            is_exempt = has_system_policy(scope) or _allows_some(exempting, direction)
+
+            cuts_off = denied & {"all", "cluster"} or (is_default and not is_exempt)
+            if _selects_all(spec) and cuts_off:
                 yield denies_system(at / "endpointSelector", direction)
+
+
+def _specs_for_system_pods(scope: Scope) -> list[Object]:
+    """Returns the specs of all policies that may select the pods of kube-system."""
+    specs = []
+    for kind in KINDS:
+        for policy in scope.anywhere("cilium.io", kind):
+            for spec, _ in _specs(policy):
+                selects_every_pod = policy["kind"] == KINDS[1] and _selects_all(spec)
+                if selects_every_pod or "kube-system" in str(policy):
+                    specs.append(spec)
+    return specs
+
+
+def _allows_some(specs: list[Object], direction: str) -> bool:
+    """Returns whether any of the specs has an allow rule that is not empty."""
+    return any(any(spec.get(direction) or ()) for spec in specs)
+
+
+def _denied_entities(spec: Object, direction: str) -> set[str]:
+    """Returns the entities that a spec denies on all ports."""
+    field = "fromEntities" if direction == "ingress" else "toEntities"
+    entities: set[str] = set()
+    for rule in spec.get(f"{direction}Deny") or ():
+        if {"toPorts", "icmps"}.isdisjoint(rule):
+            entities.update(rule.get(field) or ())
+    return entities
 
 
 def _selects_all(spec: Object) -> bool:
@@ -239,16 +255,16 @@ def _selects_all(spec: Object) -> bool:
 
 def _on_pod_labels(selector: Object) -> Object | None:
     """Returns the part of a selector that a pod's own labels decide; None if there is no such part."""
+    labels = {}
+    for key, value in (selector.get("matchLabels") or {}).items():
+        labels[_without_source(key)] = value
 
-    def label(key: str) -> str:
-        return key.removeprefix("k8s:").removeprefix("any:")
+    expressions = []
+    for entry in selector.get("matchExpressions") or ():
+        expressions.append({**entry, "key": _without_source(entry["key"])})
 
-    labels = {label(key): value for key, value in (selector.get("matchLabels") or {}).items()}
-    expressions = [
-        {**entry, "key": label(entry["key"])} for entry in selector.get("matchExpressions") or ()
-    ]
-    # Such as reserved:health.
-    if any(":" in key for key in (*labels, *(entry["key"] for entry in expressions))):
+    keys = [*labels, *(entry["key"] for entry in expressions)]
+    if any(":" in key for key in keys):  # a label from another source, such as reserved:health
         return None
 
     labels = {key: value for key, value in labels.items() if not key.startswith(DERIVED_LABELS)}
@@ -256,6 +272,10 @@ def _on_pod_labels(selector: Object) -> Object | None:
     if labels or expressions:
         return {"matchLabels": labels, "matchExpressions": expressions}
     return None
+
+
+def _without_source(key: str) -> str:
+    return key.removeprefix("k8s:").removeprefix("any:")
 
 
 def has_rules_for(protocol: str, policy: Object) -> bool:
@@ -301,20 +321,19 @@ def _is_proxy_off(scope: Scope) -> bool:
 
 def _without_dns_rule(policy: Object, scope: Scope) -> str:
     """Describes the policy's pods that no DNS rule may select. Unless each of its pods is known, one rule suffices."""
-    others = [other for other in policies_in(scope) if has_rules_for("dns", other)]
+    with_dns_rule = [other for other in policies_in(scope) if has_rules_for("dns", other)]
     pods = [pod for pod in scope.pods if _may_select(policy, pod.namespace, pod.labels)]
-    missing = [
-        pod
-        for pod in pods
-        if not any(_may_select(other, pod.namespace, pod.labels) for other in others)
-    ]
-    if not others or (pods and len(missing) == len(pods)):
+    uncovered = 0
+    for pod in pods:
+        if not any(_may_select(other, pod.namespace, pod.labels) for other in with_dns_rule):
+            uncovered += 1
+
+    if not with_dns_rule or (pods and uncovered == len(pods)):
         return "its pods"
 
-    is_exact = all(
-        _is_about_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy)
-    )
-    return "some of its pods" if missing and is_exact else ""
+    selectors = [spec.get("endpointSelector") or {} for spec, _ in _specs(policy)]
+    is_exact = all(map(_is_about_pod_labels, selectors))
+    return "some of its pods" if uncovered and is_exact else ""
 
 
 def _is_about_pod_labels(selector: Object) -> bool:

@@ -125,7 +125,9 @@ def check_availability(judge: Judge, cluster: Cluster) -> None:
     - machines are not ready;
     - a control plane has one machine;
     - a MachineDeployment has no MachineHealthCheck, or one that never repairs or has stopped
-      repairing. A status of an earlier generation is inconclusive.
+      repairing.
+
+    A status of an earlier generation is inconclusive.
     """
     judge_objects(judge, cluster, lint_rules.AVAILABILITY, STATE)
 

@@ -27,15 +27,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 SYNCED = (
-    *(
-        "ServiceIntentions",
-        "ServiceResolver",
-        "ServiceSplitter",
-        "ServiceRouter",
-        "ServiceDefaults",
-        "ProxyDefaults",
-    ),
-    *("Mesh", "ExportedServices", "PeeringAcceptor", "PeeringDialer"),
+    "ServiceIntentions",
+    "ServiceResolver",
+    "ServiceSplitter",
+    "ServiceRouter",
+    "ServiceDefaults",
+    "ProxyDefaults",
+    "Mesh",
+    "ExportedServices",
+    "PeeringAcceptor",
+    "PeeringDialer",
 )
 REQUIRES = [f"kind:serviceintentions.{GROUP}"]
 
@@ -70,6 +71,9 @@ _check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=RE
     ],
 )
 def check_wildcard(intentions: Object) -> Iterator[Problem]:
+    """An intention from `*` to `*` is accepted if its source and destination name the same Consul
+    namespace, other than `default` or `*`.
+    """
     for index, source in enumerate(intentions["spec"].get("sources") or ()):
         destination = intentions["spec"].get("destination") or {}
         is_one_namespace = (
@@ -127,7 +131,9 @@ check_exports = _entry_check(
     causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
 def check_synced(cluster: Cluster, judge: Judge) -> None:
-    """The check fails when the condition `Synced` of an entry or a peering is false."""
+    """The check fails when the condition `Synced` of an entry or a peering is false. If the
+    condition is missing or unknown, the object is inconclusive.
+    """
     objects = [obj for kind in SYNCED for obj in cluster.snapshot.of_kind(GROUP, kind)]
     require(objects, "config entry of Consul")
     for obj in objects:
@@ -160,8 +166,9 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     reads=["deployments.apps"],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
-    """The check fails when fewer than two mesh gateways are ready, although there is one or a peer
-    needs them.
+    """The check fails when fewer than two replicas of the mesh gateways are ready. It is evaluated
+    if there is a mesh gateway, a service is exported to a peer, or a Mesh sets
+    `peerThroughMeshGateways`.
     """
     read = partial(cluster.snapshot.of_kind, GROUP)
     users = [obj for obj in read("ExportedServices") if entries.exports_to_peers(obj)]

@@ -1,4 +1,7 @@
-"""The problems of single config entries, by the validation in Consul's webhook and servers."""
+"""The problems of single config entries, by the validation in Consul's webhook and servers.
+
+The docstrings of the functions that `checks.py` wraps are the entries of their checks in the manual.
+"""
 
 from collections.abc import Iterator
 from itertools import combinations
@@ -9,10 +12,14 @@ ACTIONS = ("allow", "deny")
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE")
 SCOPES = ("peer", "partition", "samenessGroup")
 FAILOVER_CONFLICTS = (
-    *(("targets", other) for other in ("datacenters", "service", "serviceSubset", "samenessGroup")),
-    *(("samenessGroup", other) for other in ("datacenters", "serviceSubset")),
+    ("targets", "datacenters"),
+    ("targets", "service"),
+    ("targets", "serviceSubset"),
+    ("targets", "samenessGroup"),
+    ("samenessGroup", "datacenters"),
+    ("samenessGroup", "serviceSubset"),
 )
-TARGET_CONFLICTS = tuple(("peer", other) for other in ("serviceSubset", "partition", "datacenter"))
+TARGET_CONFLICTS = (("peer", "serviceSubset"), ("peer", "partition"), ("peer", "datacenter"))
 
 
 def _rejected(reason: str, code: str, field: str, remedy: str) -> Problem:
@@ -31,6 +38,15 @@ def _conflicts(value: Object, pairs: tuple[tuple[str, str], ...], field: str) ->
 
 
 def intention_problems(intentions: Object) -> Iterator[Problem]:
+    """The check fails for:
+
+    - an entry without a source, and a source that has no name or is listed twice;
+    - a source with both `action` and `permissions`, or with neither a valid `action` nor
+      `permissions`;
+    - `permissions` for the destination `*`;
+    - a permission without a valid action, or with several paths, a relative path or an unknown
+      method.
+    """
     sources = intentions["spec"].get("sources") or []
     identities = set()
     if not sources:
@@ -96,6 +112,12 @@ def _permission_problems(permission: Object, field: str) -> Iterator[Problem]:
 
 
 def resolver_problems(resolver: Object) -> Iterator[Problem]:
+    """The check fails when a ServiceResolver:
+
+    - names a subset that it does not define;
+    - has a failover without a target, or one that leads only to the failed instances;
+    - sets fields that exclude each other, such as `redirect` and `failover`.
+    """
     spec = resolver.get("spec") or {}
     name = resolver["metadata"]["name"]
     subsets = spec.get("subsets") or {}
@@ -138,35 +160,41 @@ def resolver_problems(resolver: Object) -> Iterator[Problem]:
 
 
 def splitter_problems(splitter: Object) -> Iterator[Problem]:
+    """The check also fails when two splits have the same destination."""
     splits = splitter["spec"].get("splits") or []
     total = sum(split.get("weight") or 0 for split in splits)
     if round(total, 2) != 100:
-        yield _rejected(
-            f"the weights add up to {total:g}", "weights", "spec.splits", "make them add up to 100"
-        )
+        reason = f"the weights add up to {total:g}"
+        yield _rejected(reason, "weights", "spec.splits", "make them add up to 100")
 
     default = {"service": splitter["metadata"]["name"]}
     keys = ("service", "serviceSubset", "namespace", "partition")
-    if len({tuple(split.get(key) or default.get(key) for key in keys) for split in splits}) < len(
-        splits
-    ):
-        yield _rejected(
-            "two splits have the same destination", "duplicate-split", "spec.splits", "merge them"
-        )
+    destinations = set()
+    for split in splits:
+        destinations.add(tuple(split.get(key) or default.get(key) for key in keys))
+
+    if len(destinations) < len(splits):
+        reason = "two splits have the same destination"
+        yield _rejected(reason, "duplicate-split", "spec.splits", "merge them")
 
 
 def export_problems(exports: Object) -> Iterator[Problem]:
+    """Each service needs at least one consumer. Each consumer must name exactly one `peer`, `partition`
+    or `samenessGroup`, which cannot be `*`.
+    """
     # The base of a kustomization may have none.
     services = (exports.get("spec") or {}).get("services") or []
     for index, service in enumerate(services):
-        field = f"spec.services[{index}]"
         consumers = service.get("consumers") or []
-        values = [[consumer[key] for key in SCOPES if consumer.get(key)] for consumer in consumers]
-        if not consumers or any(len(value) != 1 or value == ["*"] for value in values):
+        if not consumers or not all(map(_is_valid_consumer, consumers)):
+            reason = f"{service.get('name')} has no valid consumers"
             remedy = "give it consumers, each with the name of one peer, partition or samenessGroup"
-            yield _rejected(
-                f"{service.get('name')} has no valid consumers", "invalid-consumer", field, remedy
-            )
+            yield _rejected(reason, "invalid-consumer", f"spec.services[{index}]", remedy)
+
+
+def _is_valid_consumer(consumer: Object) -> bool:
+    names = [consumer[key] for key in SCOPES if consumer.get(key)]
+    return len(names) == 1 and names != ["*"]
 
 
 def exports_to_peers(exports: Object) -> set[tuple[str, str]]:

@@ -155,11 +155,11 @@ def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
 def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
     at = FieldPath(intentions, ("spec", "sources"))
     sources = value_at(intentions, "spec.sources") or []
-    limited = {
-        source.get("name")
-        for source in sources
-        if source.get("permissions") and not source.get("peer")
-    }
+    limited = set()  # the local services that may send only some requests
+    for source in sources:
+        if source.get("permissions") and not source.get("peer"):
+            limited.add(source.get("name"))
+
     if limited:
         yield from _needs_http(value_at(intentions, "spec.destination.name"), at, scope)
 
@@ -167,33 +167,33 @@ def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
         allows_all = not source.get("permissions") and source.get("action") == "allow"
         if source.get("peer") and source.get("name") in limited and allows_all:
             message = f"{source['name']} of peer {source['peer']} may send any request, but the local one only some"
-            yield ENTRIES.failed(
-                "peer-not-limited", at / index, message, "give it the same permissions"
-            )
+            remedy = "give it the same permissions"
+            yield ENTRIES.failed("peer-not-limited", at / index, message, remedy)
 
-    entries = [
-        s
-        for obj in scope.objects(GROUP, "ServiceIntentions")
-        for s in value_at(obj, "spec.sources") or ()
-    ]
-    denies_rest = any(
-        (source.get("name"), source.get("action")) == ("*", "deny") for source in entries
-    )
-    policies = [
-        a.get("default_intention_policy") or value_at(a, "acl.default_policy")
-        for a in _agents(scope)
-    ]
-    if (
-        policies
-        and "deny" not in policies
-        and not denies_rest
-        and any(s.get("action") != "deny" for s in sources)
-    ):
+    denies_rest = _has_wildcard_denial(scope)
+    allows_some = any(source.get("action") != "deny" for source in sources)
+    if _allows_by_default(scope) and allows_some and not denies_rest:
         message = "the agents' configuration denies nothing by default, so every other service may connect too"
         remedy = (
             'allow each service that needs it, and then add the source {name: "*", action: deny}'
         )
         yield ENTRIES.failed("default-allow", at, message, remedy)
+
+
+def _has_wildcard_denial(scope: Scope) -> bool:
+    sources: list[Object] = []
+    for intentions in scope.objects(GROUP, "ServiceIntentions"):
+        sources += value_at(intentions, "spec.sources") or ()
+    return any(source.get("name") == "*" and source.get("action") == "deny" for source in sources)
+
+
+def _allows_by_default(scope: Scope) -> bool:
+    """Returns whether the configuration of some agents is known, and none of them denies by default."""
+    policies = [
+        agent.get("default_intention_policy") or value_at(agent, "acl.default_policy")
+        for agent in _agents(scope)
+    ]
+    return bool(policies) and "deny" not in policies
 
 
 @lint_rule(ENTRIES, kinds=[(GROUP, kind) for kind in SINGLETONS])

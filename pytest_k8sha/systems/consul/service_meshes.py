@@ -69,6 +69,10 @@ def _allows_plaintext(cluster: Cluster) -> bool:
     )
 
 
+def _peerings(cluster: Cluster) -> list[Object]:
+    return [*_list(cluster, "PeeringAcceptor"), *_list(cluster, "PeeringDialer")]
+
+
 class Consul(ServiceMesh):
     name = "Consul"
     api_group = GROUP
@@ -133,38 +137,33 @@ class Consul(ServiceMesh):
         ]
 
     def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
-        """A peering does not say which cluster it leads to, so each cluster must have exactly one."""
-        kinds = ["PeeringAcceptor", "PeeringDialer"]
-        outgoing, incoming = (
-            [obj for kind in kinds for obj in _list(s.cluster, kind)] for s in (local, remote)
-        )
-        if sorted(obj["kind"] for obj in (*outgoing, *incoming)) != kinds or len(outgoing) != 1:
+        """Returns the config entries with which ``local`` fails over to ``remote`` through a peering."""
+        # A peering does not say which cluster it leads to, so each cluster must have exactly one.
+        outgoing = _peerings(local.cluster)
+        incoming = _peerings(remote.cluster)
+        kinds = sorted(obj["kind"] for obj in (*outgoing, *incoming))
+        if kinds != ["PeeringAcceptor", "PeeringDialer"] or len(outgoing) != 1:
             raise NotEvaluated(
                 "the trial needs one PeeringAcceptor in one cluster, and one PeeringDialer in the other"
             )
 
         peer = name_of(outgoing[0])
         consumer = name_of(incoming[0])
-        exported = _objects(
-            remote, ALLOW_ALL, {"name": CALLERS[0], "peer": consumer, "action": "allow"}
-        )
+        source = {"name": CALLERS[0], "peer": consumer, "action": "allow"}
+        exported = _objects(remote, ALLOW_ALL, source)
         exports = _list(remote.cluster, "ExportedServices")
         if not exports:
-            services = [{"name": remote.name, "consumers": [{"peer": consumer}]}]
-            exported.append(
-                remote.object(API_VERSION, "ExportedServices", {"services": services}, "default")
-            )
+            spec = {"services": [{"name": remote.name, "consumers": [{"peer": consumer}]}]}
+            exported.append(remote.object(API_VERSION, "ExportedServices", spec, "default"))
         elif ("*", consumer) not in exports_to_peers(exports[0]):
             raise NotEvaluated(
                 f"the trial would have to change the only ExportedServices of {remote.cluster.name}"
             )
 
-        resolver = local.object(
-            API_VERSION, "ServiceResolver", {"failover": {"*": {"targets": [{"peer": peer}]}}}
-        )
-        return ClusterFailover(
-            [*self.allow_all(local), resolver], exported, f"{local.name}.virtual.consul"
-        )
+        failover = {"*": {"targets": [{"peer": peer}]}}
+        resolver = local.object(API_VERSION, "ServiceResolver", {"failover": failover})
+        host = f"{local.name}.virtual.consul"
+        return ClusterFailover([*self.allow_all(local), resolver], exported, host)
 
 
 SERVICE_MESHES = [Consul()]

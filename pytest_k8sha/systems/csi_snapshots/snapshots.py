@@ -42,9 +42,13 @@ READY_TIMEOUT = 3600.0
     causes=[Cause("no-usable-snapshot", "loss", "{object} {lacks|lack} recent, usable snapshots")],
 )
 def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
-    """There must be enough recent snapshots that are ready to use, and their class and its driver must
-    exist. `volumes:` in the restore plan sets the claims, ages and counts. Any other claim that has
-    ever had a snapshot is also checked, against the plan's RPO or a default of 26 h.
+    """There must be enough recent snapshots that are ready to use, and their class and its driver
+    must exist. The check also fails for a snapshot that is not ready to use and has an error, or is
+    older than an hour.
+
+    `volumes:` in the restore plan sets the claims, ages and counts. Any other claim that has a
+    snapshot is also checked, against the plan's RPO or a default of 26 h. Such a claim is skipped
+    if only its snapshots exist, and is inconclusive if all of them are being deleted.
     """
     snapshots(
         judge, cluster, restore_plan.volumes, server_time(cluster), restore_plan.objectives.oldest

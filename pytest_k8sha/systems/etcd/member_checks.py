@@ -20,6 +20,7 @@ an operator compacts, defragments and disarms the alarm (https://etcd.io/docs/v3
 The etcd mixin alerts at 80 % in one rule and at 95 % in another."""
 
 _MIB = 2**20
+_MEMBER_RULE = "each member of etcd answers, votes, and reports the same leader and the same members as the others"
 
 _check = partial(check, impact="observe", requires=["etcd:reachable"])
 
@@ -44,9 +45,9 @@ def answered(looks: list[Look]) -> bool:
     ],
 )
 def check_members(cluster: Cluster, judge: Judge) -> None:
-    """The check reads the status, member list, alarms and a quorum read of each etcd member. All
-    members must agree on the leader and the member list. A listed member that does not respond is
-    reported.
+    """The check reads the status, the member list and the alarms of each etcd member, and makes a
+    quorum read on it. It also fails for a member that is in the member list, and has never started
+    or does not respond.
     """
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
@@ -55,52 +56,83 @@ def check_members(cluster: Cluster, judge: Judge) -> None:
 
 def judge_members(looks: list[Look]) -> Iterator[Finding]:
     """Checks that each member responds, serves a quorum read, votes, and agrees on the leader and the member list."""
-    rule = "each member of etcd answers, votes, and reports the same leader and the same members as the others"
     leaders = {reply.status.leader for reply in looks if reply.status}
-    lists = {frozenset(m.id for m in reply.members) for reply in looks if reply.members}
-    members = {m.id: m for reply in looks for m in reply.members}
+    member_lists = {_member_ids(reply) for reply in looks if reply.members}
     for reply in looks:
-        problems = [reply.problem] if reply.problem else []
-        if reply.status:
-            problems += [f"it reports: {text}" for text in reply.status.errors]
-            if reply.status.leader == "0":
-                problems.append("it has no leader")
-            elif len(leaders) > 1:
-                other_leaders = ", ".join(sorted(leaders - {reply.status.leader}))
-                problems.append(f"it follows {reply.status.leader}, and others {other_leaders}")
-
-            if len(lists) > 1:
-                problems.append(
-                    f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}"
-                )
-
+        problems = _member_problems(reply, leaders, lists_differ=len(member_lists) > 1)
         subject = ObjectRef.for_name(str(reply))
         summary = "; ".join(problems) or _describe(reply)
         remedy = "read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`"
         code = "member-unreachable" if reply.problem else "member-unhealthy"
-        yield Finding.that(not problems, subject, summary, rule=rule, remedy=remedy, code=code)
+        yield Finding.that(
+            not problems, subject, summary, rule=_MEMBER_RULE, remedy=remedy, code=code
+        )
 
+    # An endpoint without a status is reported above, and may be any of the listed members.
+    if all(reply.status for reply in looks):
+        yield from _judge_absent_members(looks)
+
+
+def _member_ids(reply: Look) -> frozenset[str]:
+    return frozenset(member.id for member in reply.members)
+
+
+def _member_problems(reply: Look, leaders: set[str], *, lists_differ: bool) -> list[str]:
+    """Describes the problems of one member. ``leaders`` has the leader that each member reports."""
+    problems = [reply.problem] if reply.problem else []
+    status = reply.status
+    if not status:
+        return problems
+
+    problems += [f"it reports: {text}" for text in status.errors]
+    if status.leader == "0":
+        problems.append("it has no leader")
+    elif len(leaders) > 1:
+        other_leaders = ", ".join(sorted(leaders - {status.leader}))
+        problems.append(f"it follows {status.leader}, and others {other_leaders}")
+
+    if lists_differ:
+        names = ", ".join(member.name or member.id for member in reply.members)
+        problems.append(f"its member list differs: {names}")
+    return problems
+
+
+def _judge_absent_members(looks: list[Look]) -> Iterator[Finding]:
+    """Reports each member that is in a member list, and did not return its status."""
     answering = {reply.status.member for reply in looks if reply.status}
-    for member in members.values():
-        if member.id not in answering and all(reply.status for reply in looks):
+    listed = {member.id: member for reply in looks for member in reply.members}
+    for member in listed.values():
+        if member.id in answering:
+            continue
+
+        if member.name:
             urls = ", ".join(member.client_urls) or "it"
-            reason = f"there is no answer at {urls}" if member.name else "it never started"
-            yield Finding.failed(
-                ObjectRef.for_name(f"etcd member {member.name or member.id}"),
-                f"it is in the list of members{' as a learner' if member.learner else ''}, and {reason}",
-                rule=rule,
-                remedy="start it; if it is lost permanently, take a snapshot and run "
-                f"`{commands.command('etcdctl member remove {}', member.id)}`",
-                code="member-not-answering" if member.name else "member-not-started",
-            )
+            reason = f"there is no answer at {urls}"
+            code = "member-not-answering"
+        else:  # a member has no name until it has started
+            reason = "it never started"
+            code = "member-not-started"
+
+        role = " as a learner" if member.learner else ""
+        remove = commands.command("etcdctl member remove {}", member.id)
+        yield Finding.failed(
+            ObjectRef.for_name(f"etcd member {member.name or member.id}"),
+            f"it is in the list of members{role}, and {reason}",
+            rule=_MEMBER_RULE,
+            remedy=f"start it; if it is lost permanently, take a snapshot and run `{remove}`",
+            code=code,
+        )
 
 
 def _describe(reply: Look) -> str:
     status = reply.status
     assert status is not None  # noqa: S101 - a member without a status has a problem
-    role = (
-        "leader" if status.leader == status.member else "learner" if status.learner else "follower"
-    )
+    if status.leader == status.member:
+        role = "leader"
+    elif status.learner:
+        role = "learner"
+    else:
+        role = "follower"
     return f"{status.version}, {role} in term {status.term}, index {status.index}"
 
 
@@ -150,7 +182,12 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_space(cluster: Cluster, judge: Judge) -> None:
-    """The database size must be below 80% of the quota."""
+    """The database size must be below 80% of the quota. If a member reports no quota, etcd's
+    default of 2 GiB is assumed.
+
+    A member that does not respond is skipped; AVL-ETC-001 reports it. If no member returns the
+    alarms, the check cannot pass.
+    """
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
         judge.add(judge_space(members))

@@ -102,22 +102,18 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     """
     storage = cluster.storage
     gateways = Gateway.all_of(storage.access)
-    numbers = range(len(gateways))
-    unknown = sorted({*plan.members} - {*numbers})
-    if unknown:
-        problem = f"the restore plan names members of etcd that cluster {cluster.name} does not have (etcd.members)"
-        raise UsageError(problem, value=", ".join(map(str, unknown)), allowed=map(str, numbers))
+    _require_members(cluster, plan, len(gateways))
 
     workload = nonce("kept")
     canary.placed(cluster, namespace, workload, timeout=_STEP_TIMEOUT)
-    before = {
-        **workloads.ready(cluster),
-        f"Deployment {namespace}/{workload}": workloads.Pods(1, 1),
-    }
+    before = workloads.ready(cluster)
+    before[f"Deployment {namespace}/{workload}"] = workloads.Pods(1, 1)
+
     planned = restorable(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = cluster.resource("v1", "Node").list() if foreign else []
+
     # List the API servers before the disaster, to notice any that does not come back.
     endpoints = control_plane.endpoints(cluster)
     servers = [
@@ -133,15 +129,17 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
             target, rate=PROBE_RATE, timeout=1.0, settle=60.0, journal=cluster.guard.journal
         ) as probe:
             with LedgerWriter(ledger, store, rate=_WRITE_RATE) as writer:
-                _acknowledged(ledger, BEFORE)
-                restored_from, source = (
-                    (planned, None)
-                    if planned
-                    else new_snapshot(cluster, plan, storage, gateways, folder)
-                )
-                _acknowledged(ledger, _count(ledger) + AFTER)
+                _await_acknowledged(ledger, BEFORE)
+                if planned:
+                    restored_from = planned
+                    source = None
+                else:
+                    restored_from, source = new_snapshot(cluster, plan, storage, gateways, folder)
+
+                _await_acknowledged(ledger, _count_acknowledged(ledger) + AFTER)
                 revision = max(gateway.revision for gateway in gateways)
-                fault = _lose(cluster, gateways, probe)
+
+                fault = _kill_members(cluster, gateways, probe)
                 writer.halt()
                 inject = Interval(fault.start, fault.end or fault.start)
                 began = clock.now()
@@ -161,22 +159,19 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
 
         digest = content.digest(restored_from.content)
         drill = Drill(restored_from, source, revision, digest, members, inject, loss, rto)
-        drill.foreign, drill.local_nodes = foreign, {node["metadata"]["name"] for node in nodes}
+        drill.foreign = foreign
+        drill.local_nodes = {node["metadata"]["name"] for node in nodes}
         if foreign:
             _replace_nodes(cluster, drill, nodes)
 
-        _look(cluster, drill, namespace, before, servers)
+        _record_state(cluster, drill, namespace, before, servers)
         if foreign and not drill.obstacle and (drill.missing or drill.unplaced):
-            with _noted(drill, "the pods could not be read"):
+            with _recording_error(drill, "the pods could not be read"):
                 drill.obstacle = foreign_snapshot.obstacle(cluster)
 
         if rto is not None:
-            noticed = min(
-                s.done for s in outage.samples if s.outcome is not Sent.MISSED and not s.ok
-            )
-            drill.rta = Rta.between(
-                inject, max(noticed, inject.lo), Interval.exactly(began), rto, clock.now()
-            )
+            noticed = max(_first_failure(outage), inject.lo)
+            drill.rta = Rta.between(inject, noticed, Interval.exactly(began), rto, clock.now())
     finally:
         ledger.close()
     return drill
@@ -198,23 +193,44 @@ def _recovery(outage: Outage, fault: Fault) -> Interval:
     normal_latency = max(
         (s.done - s.sent for s in since if s.ok and s.sent > recovered_at), default=0.0
     )
-    last = max((s.sent for s in since if not s.ok), default=fault.start)
+    last_failure = max((s.sent for s in since if not s.ok), default=fault.start)
+
+    # When the requests ended that reached a server before it served: those that timed out, and the first slow one.
     delayed = [s.done for s in since if s.outcome is Sent.TIMEOUT and s.done <= recovered_at]
-    delayed += [
-        s.done for s in since if s.ok and s.sent > last and s.done - s.sent > normal_latency
-    ][:1]
-    lower_bound = min(max(delayed, default=0.0) - normal_latency, recovered_at) - (
-        fault.end or fault.start
-    )
+    for sample in since:
+        is_slow = sample.ok and sample.done - sample.sent > normal_latency
+        if is_slow and sample.sent > last_failure:
+            delayed.append(sample.done)
+            break
+
+    down_until = min(max(delayed, default=0.0) - normal_latency, recovered_at)
+    lower_bound = down_until - (fault.end or fault.start)
     return Interval(min(max(measured.lo, lower_bound), measured.hi), measured.hi)
 
 
-def _acknowledged(ledger: Ledger, count: int) -> None:
+def _require_members(cluster: Cluster, plan: EtcdPlan, count: int) -> None:
+    """Raises `UsageError` if the plan names a member that is not among the ``count`` members of the cluster."""
+    numbers = range(count)
+    unknown = sorted(set(plan.members) - set(numbers))
+    if unknown:
+        problem = f"the restore plan names members of etcd that cluster {cluster.name} does not have (etcd.members)"
+        raise UsageError(problem, value=", ".join(map(str, unknown)), allowed=map(str, numbers))
+
+
+def _first_failure(outage: Outage) -> float:
+    """Returns when the probe first saw a request fail."""
+    sent = [sample for sample in outage.samples if sample.outcome is not Sent.MISSED]
+    return min(sample.done for sample in sent if not sample.ok)
+
+
+def _await_acknowledged(ledger: Ledger, count: int) -> None:
     condition = f"{count} writes are acknowledged"
-    eventually(lambda: _count(ledger) >= count, what=condition, timeout=60.0, interval=0.05)
+    eventually(
+        lambda: _count_acknowledged(ledger) >= count, what=condition, timeout=60.0, interval=0.05
+    )
 
 
-def _count(ledger: Ledger) -> int:
+def _count_acknowledged(ledger: Ledger) -> int:
     return sum(attempt.outcome is Outcome.OK for attempt in list(ledger.attempts.values()))
 
 
@@ -230,7 +246,7 @@ def new_snapshot(
 
 def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -> ExaminedSnapshot:
     """Returns the snapshot if it can be restored on this cluster. Raises `Inconclusive` otherwise."""
-    examined = examine(storage.tools, path, _fresh(storage), cluster.guard.journal)
+    examined = examine(storage.tools, path, _new_folder(storage), cluster.guard.journal)
     if not examined.good:
         raise Inconclusive(
             f"the snapshot {path.name} is unusable, so the cluster was not changed: {examined.trouble}"
@@ -262,13 +278,13 @@ def _replace_nodes(cluster: Cluster, drill: Drill, local_nodes: list[Object]) ->
         drill.obstacle = f"the nodes of the other cluster could not be replaced: {error}"
 
 
-def _fresh(storage: Storage) -> Path:
+def _new_folder(storage: Storage) -> Path:
     folder = storage.scratch / nonce("trial")
     folder.mkdir(mode=0o700)
     return folder
 
 
-def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
+def _kill_members(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
     """Kills all etcd members, and keeps them down."""
     try:
         # Kill concurrently, because the time this takes widens the error bar of the RTO.
@@ -277,13 +293,12 @@ def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
                 pool.map(lambda member: cluster.faults.kill("etcd", member), range(len(gateways)))
             )
 
-        fault, timed = probe.faults[-1], [moment for moment in moments if moment]
+        fault = probe.faults[-1]
+        timed = [moment for moment in moments if moment]
         if len(timed) == len(moments):
             # A large store dies slowly, and answers no request meanwhile.
-            fault.start, fault.end = (
-                min(before for before, _ in timed),
-                max(after for _, after in timed),
-            )
+            fault.start = min(before for before, _ in timed)
+            fault.end = max(after for _, after in timed)
 
         for gateway in gateways:  # the fault took effect only if no member responds
             with suppress(MemberGone):
@@ -305,7 +320,7 @@ def restore_members(
     revision: int,
 ) -> list[MemberAfter]:
     """Restores the members, and reads each one before any client writes to it."""
-    folder = _fresh(storage)
+    folder = _new_folder(storage)
     try:
         data = {member: folder / str(member) for member in plan.members or range(len(gateways))}
 
@@ -321,7 +336,9 @@ def restore_members(
             with storage.replace(data):
                 restored = source.revision + plan.bump
                 members = list(
-                    pool.map(lambda gateway: _member(gateway, source, revision, restored), gateways)
+                    pool.map(
+                        lambda gateway: _read_member(gateway, source, revision, restored), gateways
+                    )
                 )
     except BaseException:
         cluster.faults.heal()
@@ -334,7 +351,7 @@ def restore_members(
     return members
 
 
-def _member(
+def _read_member(
     gateway: Gateway, source: ExaminedSnapshot, revision: int, restored: int
 ) -> MemberAfter:
     """Reads one member at the revision ``restored``. Later revisions may lack keys whose lease has expired, such as
@@ -355,19 +372,19 @@ def _member(
 
 
 @contextmanager
-def _noted(drill: Drill, problem: str) -> Iterator[None]:
+def _recording_error(drill: Drill, problem: str) -> Iterator[None]:
     try:
         yield
     except K8shaError as error:
         drill.trouble = drill.trouble or f"{problem}: {error}"
 
 
-def _look(
+def _record_state(
     cluster: Cluster, drill: Drill, namespace: str, before: dict[str, Pods], servers: list[Client]
 ) -> None:
     """Records the state that a user would see now. ``before`` holds the pods of each workload before the disaster."""
     cluster.snapshot.forget()
-    with _noted(drill, "the lists could not be compared"):
+    with _recording_error(drill, "the lists could not be compared"):
         drill.servers = len(servers)
 
         def lists_compared() -> bool:
@@ -388,17 +405,17 @@ def _look(
     drill.younger = sorted(
         name for name in before.keys() - expected.keys() if f" {namespace}/" not in name
     )
-    with _noted(drill, "the workloads could not be read"):
+    with _recording_error(drill, "the workloads could not be read"):
         _await_workloads(cluster, drill, expected)
 
     if not drill.apart:
         try:
-            drill.canary = _started(cluster, namespace)
+            drill.canary = _start_canary(cluster, namespace)
         except K8shaError as error:
             drill.unplaced = error
 
 
-def _started(cluster: Cluster, namespace: str) -> str:
+def _start_canary(cluster: Cluster, namespace: str) -> str:
     """Returns the node of a new pod. The pod is created in the run's namespace, or in another one if the snapshot
     predates it."""
     if cluster.resource("v1", "Namespace").find(namespace):
@@ -429,8 +446,8 @@ def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) ->
         drill.workloads = len(before)
         drill.missing = workloads.unready_workloads(before, now, scaled=is_older)
         # A missing workload will not reappear, so do not wait for it.
-        present = {name: pods for name, pods in before.items() if name in now}
-        return not workloads.unready_workloads(present, now, scaled=is_older)
+        existing = {name: pods for name, pods in before.items() if name in now}
+        return not workloads.unready_workloads(existing, now, scaled=is_older)
 
     try:
         eventually(

@@ -107,7 +107,7 @@ def check_snapshot_age(
     cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge
 ) -> None:
     """The snapshot's age is taken from the control-plane Leases inside it, not from the file's
-    timestamp.
+    timestamp. The check is evaluated only if the restore plan names a snapshot (`etcd.snapshot`).
 
     If every kind is encrypted at rest, the origin and age of a snapshot are unknown. Set
     `etcd.foreign: true` if the origin does not matter.
@@ -434,8 +434,9 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     causes=[Cause("etcd-restore-misses-objective")],
 )
 def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
-    """A probe measures the RTO. With a snapshot of another cluster (`foreign: true`), it ends when the
-    API serves the objects of the original cluster.
+    """A probe measures the RTO, from the loss of all members until the API serves again. With a
+    snapshot of another cluster (`foreign: true`), the RTO ends when the API serves the objects of
+    the original cluster. The check is inconclusive if no request of the probe failed.
     """
     soon_back(judge, etcd_drill, restore_plan.objectives)
 

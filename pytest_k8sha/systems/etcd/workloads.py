@@ -28,20 +28,25 @@ class Pods(NamedTuple):
 def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dict[str, Pods]:
     """Returns the pod counts of each workload that is not being deleted, by ``KIND NAMESPACE/NAME``. If ``count`` is
     set, it counts the ready pods instead of the workload's status."""
-    namespaces = {
-        name_of(item)
-        for item in cluster.resource("v1", "Namespace").list()
-        if not is_being_deleted(item)
-    }
-    return {
-        f"{kind} {item['metadata']['namespace']}/{item['metadata']['name']}": Pods(
-            count(item) if count else int((item.get("status") or {}).get(key) or 0),
-            int((item.get(part) or {}).get(replicas) or 0),
-        )
-        for kind, (key, part, replicas) in KINDS.items()
-        for item in cluster.resource("apps/v1", kind).list()
-        if not is_being_deleted(item) and item["metadata"]["namespace"] in namespaces
-    }
+    listed = cluster.resource("v1", "Namespace").list()
+    namespaces = {name_of(item) for item in listed if not is_being_deleted(item)}
+
+    pods = {}
+    for kind, (ready_field, part, wanted_field) in KINDS.items():
+        for workload in cluster.resource("apps/v1", kind).list():
+            namespace = workload["metadata"]["namespace"]
+            if is_being_deleted(workload) or namespace not in namespaces:
+                continue
+
+            ready_pods = count(workload) if count else _number(workload, "status", ready_field)
+            wanted = _number(workload, part, wanted_field)
+            pods[f"{kind} {namespace}/{name_of(workload)}"] = Pods(ready_pods, wanted)
+    return pods
+
+
+def _number(workload: Object, part: str, field: str) -> int:
+    fields = workload.get(part) or {}
+    return int(fields.get(field) or 0)
 
 
 def workloads_in_snapshot(before: Mapping[str, Pods], content: Iterable[bytes]) -> dict[str, Pods]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import combinations
+from itertools import combinations, product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
@@ -146,27 +146,37 @@ def check_shared_zones(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def judge_shared(judge: Judge, publishers: Sequence[Publisher]) -> None:
+    """Compares the owner ids and the records of each two controllers that may write to the same zone."""
     for first, second in combinations(publishers, 2):
-        if first.may_share_zones(second):
-            shared = [(a, b) for a in first.records for b in second.records if _is_same_name(a, b)]
-            clusters = f"{first.cluster} and {second.cluster}"
-            shares_names = any(a.identifier == b.identifier for a, b in shared)
-            _judge_owners(
-                judge, first.controller, second.controller, clusters, shares_names=shares_names
-            )
-            problems: dict[str, list[tuple[str, str]]] = {a.name: [] for a, _ in shared}
-            problems |= {a.name: p for a, b in shared if (p := [*_conflicts(a, b)])}
-            for name, conflicts in problems.items():
-                code, message = conflicts[0] if conflicts else ("", "their records do not conflict")
-                judge.that(
-                    not conflicts,
-                    ObjectRef.for_name(f"{name} in {clusters}"),
-                    seen=message,
-                    code=code,
-                )
+        if not first.may_share_zones(second):
+            continue
+
+        shared = [pair for pair in product(first.records, second.records) if _is_same_name(*pair)]
+        clusters = f"{first.cluster} and {second.cluster}"
+        shares_names = any(ours.identifier == theirs.identifier for ours, theirs in shared)
+        _judge_owners(
+            judge, first.controller, second.controller, clusters, shares_names=shares_names
+        )
+        _judge_shared_names(judge, shared, clusters)
 
     if not judge.findings:
         raise NotEvaluated("no two clusters publish to the same DNS zone")
+
+
+def _judge_shared_names(
+    judge: Judge, shared: Sequence[tuple[Record, Record]], clusters: str
+) -> None:
+    """Reports each name once, although it may have several pairs of records."""
+    conflicts_by_name: dict[str, list[tuple[str, str]]] = {}
+    for ours, theirs in shared:
+        conflicts = list(_conflicts(ours, theirs))
+        if conflicts or ours.name not in conflicts_by_name:
+            conflicts_by_name[ours.name] = conflicts
+
+    for name, conflicts in conflicts_by_name.items():
+        code, message = conflicts[0] if conflicts else ("", "their records do not conflict")
+        subject = ObjectRef.for_name(f"{name} in {clusters}")
+        judge.that(not conflicts, subject, seen=message, code=code)
 
 
 def _is_same_name(first: Record, second: Record) -> bool:
@@ -255,8 +265,9 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:
-    """The check fails when a name that has a set identifier, or that several clusters publish, has a
-    TTL of the RTO or more. The RTO is that of the failover plan.
+    """The check fails when a name that has a set identifier, or that several clusters publish, has
+    a TTL of the RTO or more. The RTO is that of the failover plan. A name without a TTL is
+    inconclusive, because the default depends on the provider.
     """
     publishers = _publishers(judge, fleet_overview)
     path = _k8sha.failover_plan

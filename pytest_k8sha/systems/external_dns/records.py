@@ -19,6 +19,13 @@ SOURCES = {
 }
 POLICIES = ("weight", "region", "failover", "geolocation", "geoproximity", "multi-value-answer")
 """The routing policies of Route 53, by the beginning of their properties after ``aws/``."""
+_UNEVALUATED_FILTERS = (
+    "annotation-filter",
+    "label-filter",
+    "ingress-class",
+    "regex-domain-filter",
+    "exclude-domains",
+)
 DEFAULT_TTL = 300
 """That of Route 53. Other providers have their own default."""
 
@@ -64,31 +71,38 @@ def annotated(
 ) -> Iterator[Record]:
     """Yields the records of a Service or an Ingress, or of the template of one at ``at``."""
     annotations = value_at(obj, "metadata.annotations") or {}
-    prefix = next(
-        (prefix for prefix in prefixes if any(key.startswith(prefix) for key in annotations)), ""
-    )
-    properties = {
-        k.removeprefix(prefix): str(v)
-        for k, v in annotations.items()
-        if prefix and k.startswith(prefix)
-    }
+    prefix, properties = _properties(annotations, prefixes)
+    names = _host_names(obj, properties)
+    if properties.get("controller", "dns-controller") != "dns-controller":
+        return  # the object is meant for another controller
+
+    location = at / "metadata" / "annotations"
+    normalized = [name.rstrip(".").lower() for name in names if name]
+    for name in dict.fromkeys(normalized):
+        yield Record(name, properties, location, prefix, is_explicit=bool(properties))
+
+
+def _properties(annotations: Object, prefixes: tuple[str, ...]) -> tuple[str, dict[str, str]]:
+    """Returns the first of the prefixes that is in use, and the annotations that have it, without it."""
+    for prefix in prefixes:
+        keys = [key for key in annotations if key.startswith(prefix)]
+        if keys and prefix:
+            return prefix, {key.removeprefix(prefix): str(annotations[key]) for key in keys}
+    return "", {}
+
+
+def _host_names(obj: Object, properties: dict[str, str]) -> list[str]:
+    """Returns the names in the annotation ``hostname``, and those in the spec of an Ingress."""
     source = properties.get("ingress-hostname-source")
-    names = (
-        properties.get("hostname", "").replace(" ", "").split(",")
-        if source != "defined-hosts-only"
-        else []
-    )
+    names = []
+    if source != "defined-hosts-only":
+        names += properties.get("hostname", "").replace(" ", "").split(",")
+
     if source != "annotation-only":
         names += [rule.get("host", "") for rule in value_at(obj, "spec.rules") or ()]
-        names += [
-            host for entry in value_at(obj, "spec.tls") or () for host in entry.get("hosts") or ()
-        ]
-
-    if properties.get("controller", "dns-controller") == "dns-controller":
-        for name in dict.fromkeys(name.rstrip(".").lower() for name in names if name):
-            yield Record(
-                name, properties, at / "metadata" / "annotations", prefix, bool(properties)
-            )
+        for entry in value_at(obj, "spec.tls") or ():
+            names += entry.get("hosts") or ()
+    return names
 
 
 def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
@@ -163,29 +177,26 @@ class Controller:
 
     def records(self, scope: Scope) -> Iterator[Record]:
         """Yields the records that it publishes. With a filter that is not evaluated here, only explicit ones count."""
-        filters = (
-            "annotation-filter",
-            "label-filter",
-            "ingress-class",
-            "regex-domain-filter",
-            "exclude-domains",
-        )
-        is_filtered = any(map(self.values, filters))
-        namespace = "".join(self.values("namespace")[-1:])
+        is_filtered = any(self.values(flag) for flag in _UNEVALUATED_FILTERS)
+        for obj in self._watched_objects(scope):
+            for record in records_of(obj, self.prefixes):
+                if is_filtered and not record.is_explicit:
+                    continue
+                if self.has_address(obj, record) and self._manages(record.name):
+                    yield record
+
+    def _watched_objects(self, scope: Scope) -> Iterator[Object]:
+        namespaces = self.values("namespace")
+        namespace = namespaces[-1] if namespaces else ""
         for source in SOURCES.keys() & self.values("source"):
             for obj in scope.objects(*SOURCES[source]):
+                # A variable may stand for any namespace.
                 if namespace in {"", obj["metadata"]["namespace"]} or "$(" in namespace:
-                    records = (
-                        r
-                        for r in records_of(obj, self.prefixes)
-                        if r.is_explicit or not is_filtered
-                    )
-                    records = (r for r in records if self.has_address(obj, r))
-                    yield from (
-                        r
-                        for r in records
-                        if not self.domains or any(is_in(r.name, d) for d in self.domains)
-                    )
+                    yield obj
+
+    def _manages(self, name: str) -> bool:
+        domains = self.domains
+        return not domains or any(is_in(name, domain) for domain in domains)
 
 
 def contest(first: Record, second: Record) -> bool:

@@ -52,7 +52,9 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
-    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
+    """The check reports the linter's errors and warnings in the Kustomizations and HelmReleases of
+    the cluster.
+    """
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
 
 
@@ -67,7 +69,11 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    """An object without a status, or with that of an earlier generation, is inconclusive."""
+    """An object that is being reconciled, has no status, or has that of an earlier generation, is
+    inconclusive.
+
+    A finding shows only the reason of a failed condition, because its message may quote a Secret.
+    """
     rules = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)
     judge_objects(judge, cluster, rules, "Kustomization, HelmRelease or GitRepository")
 

@@ -39,7 +39,7 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
     for index, target in enumerate(value_at(template, "spec.targets") or []):
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
         at = FieldPath(template, ("spec", "targets", index, "rego"))
-        yield from _rego(rego, "".join(target.get("libs") or ()), at)
+        yield from _rego_mistakes(rego, "".join(target.get("libs") or ()), at)
         for variable, parameter in _PREFIX_LIST.findall(rego):
             if re.search(rf"startswith\(\w+\.image, *{variable}\)", rego):
                 prefix_lists.append(parameter)
@@ -49,13 +49,13 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
         )
 
     for constraint in scope.objects(GROUP, kind):
-        yield from _parameters(constraint, template)
-        yield from _match(constraint, scope)
+        yield from _unknown_parameters(constraint, template)
+        yield from _match_mistakes(constraint, scope)
         for parameter in dict.fromkeys(prefix_lists):
-            yield from _prefixes(constraint, parameter)
+            yield from _prefix_mistakes(constraint, parameter)
 
 
-def _rego(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
+def _rego_mistakes(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
     containers = re.search(r"spec\.containers\[", rego)
     missing = [
         field
@@ -86,25 +86,28 @@ def _rego(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
         )
 
 
-def _parameters(constraint: Object, template: Object) -> Iterator[Finding]:
+def _unknown_parameters(constraint: Object, template: Object) -> Iterator[Finding]:
     schema = value_at(template, "spec.crd.spec.validation.openAPIV3Schema") or {}
     declared = schema.get("properties") or {}
-    is_open = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get(
-        "additionalProperties"
-    )
-    for name in value_at(constraint, "spec.parameters") or {} if declared and not is_open else ():
+    if not declared:
+        return
+    if schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties"):
+        return
+
+    for name in value_at(constraint, "spec.parameters") or {}:
         if name not in declared:
             at = FieldPath(constraint, ("spec", "parameters", name))
             message = (
                 f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}"
             )
-            remedy = f"write {' or '.join(get_close_matches(name, declared, n=1) or declared)}"
-            yield POLICY_NOT_LOADED.failed(
-                f"unknown-parameter:{name}", at, message, remedy, "warning"
-            )
+            suggestions = get_close_matches(name, declared, n=1) or declared
+            remedy = f"write {' or '.join(suggestions)}"
+            code = f"unknown-parameter:{name}"
+            yield POLICY_NOT_LOADED.failed(code, at, message, remedy, "warning")
 
 
-def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
+def _match_mistakes(constraint: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds what a constraint does not deny because of its action and of the objects that it matches."""
     at = FieldPath(constraint, ("spec", "match"))
     match = value_at(constraint, "spec.match") or {}
     action = value_at(constraint, "spec.enforcementAction")
@@ -114,7 +117,10 @@ def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
         location = FieldPath(constraint, ("spec", "enforcementAction"))
         yield POLICY_GAP.failed("not-enforced", location, message, remedy, "note")
 
-    kinds = {kind for entry in match.get("kinds") or [] for kind in entry.get("kinds") or []}
+    kinds: set[str] = set()
+    for entry in match.get("kinds") or []:
+        kinds.update(entry.get("kinds") or [])
+
     if kinds == {"Pod"} and not scope.objects("expansion.gatekeeper.sh", "ExpansionTemplate"):
         message = (
             "it matches only pods: a Deployment that violates it is accepted, and then gets no pods"
@@ -124,29 +130,38 @@ def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
         )
         yield POLICY_GAP.failed("workloads-not-matched", at / "kinds", message, remedy, "note")
 
-    other_scopes = [
-        set(value_at(other, "spec.match.namespaces") or ())
-        for template in scope.objects(*TEMPLATES)
-        for other in scope.objects(GROUP, value_at(template, _KIND))
-        if other["kind"] != constraint["kind"]
-    ]
-    same_kind = [
-        value_at(other, "spec.match.namespaces")
-        for other in scope.objects(GROUP, constraint["kind"])
-    ]
-    if len(other_scopes) < 2 or not all(same_kind):
-        return
-
-    covered = {name for names in same_kind for name in names}
-    usual = set.intersection(*other_scopes)
-    if covered < usual and not any("*" in name for name in covered):
-        missing = ", ".join(sorted(usual - covered))
+    missing = ", ".join(sorted(_uncovered_namespaces(constraint["kind"], scope)))
+    if missing:
         message = f"all other constraints also apply to {missing}, but no {constraint['kind']} does"
         remedy = f"first check that the workloads there comply, then add {missing}"
         yield POLICY_GAP.failed("namespace-not-covered", at / "namespaces", message, remedy)
 
 
-def _prefixes(constraint: Object, parameter: str) -> Iterator[Finding]:
+def _uncovered_namespaces(kind: str, scope: Scope) -> set[str]:
+    """Returns the namespaces that all constraints of other kinds list, and those of this kind do not."""
+    of_others = []
+    for template in scope.objects(*TEMPLATES):
+        for other in scope.objects(GROUP, value_at(template, _KIND)):
+            if other["kind"] != kind:
+                of_others.append(set(value_at(other, "spec.match.namespaces") or ()))
+
+    if len(of_others) < 2:
+        return set()
+
+    covered: set[str] = set()
+    for constraint in scope.objects(GROUP, kind):
+        namespaces = value_at(constraint, "spec.match.namespaces")
+        if not namespaces:  # it is not limited to a list of namespaces
+            return set()
+        covered.update(namespaces)
+
+    usual = set.intersection(*of_others)
+    if covered < usual and not any("*" in name for name in covered):
+        return usual - covered
+    return set()
+
+
+def _prefix_mistakes(constraint: Object, parameter: str) -> Iterator[Finding]:
     """The template compares the start of each image name with the items of this parameter."""
     for index, prefix in enumerate(
         (value_at(constraint, "spec.parameters") or {}).get(parameter) or []

@@ -328,25 +328,24 @@ class GatewayObjects:
         return attached
 
     def hosts_of(self, listener: Listener) -> list[str]:
-        """The host names that the selected routes serve through a listener; ``""`` stands for unknown ones. A request
-        goes to the listener of its port with the most specific host name."""
-        port = listener.spec.get("port")
+        """Returns the host names that the selected routes serve through a listener; ``""`` stands for unknown ones."""
         own_host = listener.hostname
-        siblings = self.listeners(listener.parent, {"port": port})
-        specific = [
-            other.hostname
-            for other in siblings
-            if other.hostname != own_host and matches(own_host, other.hostname)
-        ]
-        hosts = {
-            intersection(own_host, host)
-            for route in self.routes_by_listener[listener]
-            for host in hostnames(route)
-        }
-        served = sorted(
-            host for host in hosts if host and not any(matches(name, host) for name in specific)
-        )
-        return served or ["" if own_host.startswith("*") else own_host]
+        # A request goes to the listener of its port with the most specific host name.
+        more_specific = []
+        for other in self.listeners(listener.parent, {"port": listener.spec.get("port")}):
+            if other.hostname != own_host and matches(own_host, other.hostname):
+                more_specific.append(other.hostname)
+
+        served = set()
+        for route in self.routes_by_listener[listener]:
+            for route_host in hostnames(route):
+                host = intersection(own_host, route_host)
+                if host and not any(matches(name, host) for name in more_specific):
+                    served.add(host)
+
+        if served:
+            return sorted(served)
+        return [""] if own_host.startswith("*") else [own_host]
 
 
 def _selector(selector: Object) -> Object:

@@ -106,26 +106,29 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Findi
 
 
 def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[Finding]:
+    """Checks the parents and backends of a route, and on a cluster (``live``) also its status."""
     parents = list(_parents(gateways, route))
     backends = list(_backends(gateways, route))
     results = [*parents, *backends]
+
     # A condition that only repeats one of these findings is not reported again.
-    explained = {
-        name
-        for name, group in (("Accepted", parents), ("ResolvedRefs", backends))
-        if any(r.is_failed for r in group)
-    }
+    ignored = {"Programmed"}
+    if any(finding.is_failed for finding in parents):
+        ignored.add("Accepted")
+    if any(finding.is_failed for finding in backends):
+        ignored.add("ResolvedRefs")
+
     current = [_parent_key(ref, route) for ref in mappings(mapping(route, "spec"), "parentRefs")]
     statuses = mappings(mapping(route, "status"), "parents") if live else []
     for status in statuses:
-        key = _parent_key(mapping(status, "parentRef"), route)
+        parent, section = _parent_key(mapping(status, "parentRef"), route)
+        is_in_spec = any(parent == ref and section in (None, name) for ref, name in current)
         # The entry of a parent that was removed from the spec may stay. A delegated route has no parentRefs.
-        if not current or any(key[0] == ref[0] and key[1] in (None, ref[1]) for ref in current):
-            results += _conditions(route, status, str(key[0]), {"Programmed", *explained})
+        if is_in_spec or not current:
+            results += _conditions(route, status, str(parent), ignored)
 
-    names = (
-        ", ".join(sorted({str(ref.get("name")) for _, ref in _backend_refs(route)})) or "no backend"
-    )
+    backend_names = {str(ref.get("name")) for _, ref in _backend_refs(route)}
+    names = ", ".join(sorted(backend_names)) or "no backend"
     note = "; no controller has reported its status" if live and not statuses else ""
     return _Findings(route).conclude(results, f"routes to {names}{note}")
 

@@ -147,39 +147,46 @@ def _references(
 
 
 def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
+    """Checks that a backend of API servers notices a failed one, and can reach the others."""
+    at = file.at_line(backend.header.number)
     servers = backend.declared("server")
-    mistake = partial(BACKENDS.failed, at=file.at_line(backend.header.number))
-    has = backend.has_option
+    checked = []
+    unchecked = []
+    for server in servers:
+        if backend.has_option(server, "check"):
+            checked.append(server)
+        elif not backend.has_option(server, "track"):
+            unchecked.append(server.argument(1))
+
     # The last of these options replaces the others.
     uses_http = backend.setting(_check_type, _check_type) == "httpchk"
-    checked = [server for server in servers if has(server, "check")]
+    checks_reply = uses_http or backend.last("tcp-check", "send") or backend.last("external-check")
     if len(servers) == 1 and not backend.last("server-template"):
-        yield mistake(
-            "one-server",
-            message=f"{backend} has only one API server",
-            remedy="list every API server",
-        )
-    elif unchecked := [s.argument(1) for s in servers if not (has(s, "check") or has(s, "track"))]:
+        message = f"{backend} has only one API server"
+        yield BACKENDS.failed("one-server", at, message, "list every API server")
+    elif unchecked:
         message = f"{backend} does not check {', '.join(unchecked)}, and keeps sending connections to a dead API server"
-        yield mistake("no-health-check", message=message, remedy=_HEALTH_CHECK, severity="error")
-    elif checked and not (
-        uses_http or backend.last("tcp-check", "send") or backend.last("external-check")
-    ):
+        yield BACKENDS.failed("no-health-check", at, message, _HEALTH_CHECK, "error")
+    elif checked and not checks_reply:
         message = f"{backend} checks only the port, which stays open while an API server starts, stops or has lost etcd"
-        yield mistake("port-check-only", message=message, remedy=_HEALTH_CHECK)
+        yield BACKENDS.failed("port-check-only", at, message, _HEALTH_CHECK)
 
-    without_tls = any(not any(has(server, option) for option in _TLS_OPTIONS) for server in checked)
+    without_tls = not all(_is_checked_with_tls(backend, server) for server in checked)
     if uses_http and without_tls and not backend.setting(_connects_with_tls, _connects_with_tls):
         message = f"{backend} sends its HTTP health check without TLS, so it marks healthy API servers as down"
         remedy = "add `check-ssl verify none` to each server"
-        yield mistake("plaintext-health-check", message=message, remedy=remedy, severity="error")
+        yield BACKENDS.failed("plaintext-health-check", at, message, remedy, "error")
 
-    if backend.mode == "http" and not all(has(server, "ssl") for server in servers):
+    if backend.mode == "http" and not all(backend.has_option(server, "ssl") for server in servers):
         message = (
             f"{backend} has mode http, and sends plaintext to API servers, which accept only TLS"
         )
         remedy = "use mode tcp in the backend and its frontend, which also passes client certificates through"
-        yield mistake("http-mode", message=message, remedy=remedy, severity="error")
+        yield BACKENDS.failed("http-mode", at, message, remedy, "error")
+
+
+def _is_checked_with_tls(backend: Section, server: Line) -> bool:
+    return any(backend.has_option(server, option) for option in _TLS_OPTIONS)
 
 
 def _check_type(line: Line) -> str | None:

@@ -55,7 +55,8 @@ def modes(configuration: Object) -> dict[str, str]:
 )
 def check_propagation(configuration: Object) -> Iterator[Problem]:
     """The check and `k8sha lint` find NetworkPolicies or LimitRanges that are not propagated, and
-    ResourceQuotas that are copied.
+    ResourceQuotas that are copied. The check also fails for a condition of the HNCConfiguration,
+    except one about a namespace, which TEN-HNC-002 reports.
     """
     configured = modes(configuration)
     for resource in ("networkpolicies", "limitranges"):
@@ -105,11 +106,11 @@ def _condition_problem(entry: Object) -> Problem:
     causes=[Cause("hnc-not-applied", "broken", "HNC has not applied {object}")],
 )
 def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
-    """The check finds:
+    """The check fails for:
 
-    - a condition of a hierarchy;
-    - an anchor without its namespace;
-    - a hierarchical quota that is not enforced.
+    - a HierarchyConfiguration that has a condition, or whose parent HNC has not applied;
+    - a SubnamespaceAnchor whose namespace is missing, or exists outside the hierarchy;
+    - a HierarchicalResourceQuota that is not enforced.
     """
     labels = {
         name_of(namespace): labels_of(namespace)

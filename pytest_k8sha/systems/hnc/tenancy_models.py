@@ -106,13 +106,13 @@ class HncModel(OperatedModel):
         tenant.cluster.delete_namespace(tenant.namespace, wait=False)
 
     def total_quota(self, tenant: Tenant) -> dict[str, Fraction]:
-        quotas = tenant.cluster.resource(API_VERSION, QUOTA).list(tenant.namespace)
-        limits = [value_at(quota, "spec.hard") or {} for quota in quotas]
-        return {
-            name: min(parse(other[name]) for other in limits if name in other)
-            for hard in limits
-            for name in hard
-        }
+        lowest: dict[str, Fraction] = {}
+        for quota in tenant.cluster.resource(API_VERSION, QUOTA).list(tenant.namespace):
+            hard = value_at(quota, "spec.hard") or {}
+            for name, text in hard.items():
+                limit = parse(text)
+                lowest[name] = min(limit, lowest.get(name, limit))
+        return lowest
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:
         """Includes the sources in the root, because their copies are deleted with them."""

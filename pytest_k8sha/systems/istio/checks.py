@@ -44,7 +44,8 @@ if TYPE_CHECKING:
 def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     """The check reports the errors of the linter's Istio rules in VirtualServices, Gateways and
     ServiceEntries. On a cluster, a missing Gateway, Service or subset is an error too. In a cluster
-    with remote secrets, Services and pods may be elsewhere, and do not count as missing.
+    with remote secrets, Services and pods may be elsewhere, and do not count as missing. The same
+    applies if the check is not allowed to list Secrets.
     """
     scope = scope_of(cluster)
     try:
@@ -128,46 +129,60 @@ def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     ],
 )
 def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
-    """Of several policies at one level, the oldest applies. An exception for single ports counts as
-    intended.
+    """The mTLS mode of each pod with a sidecar or in ambient mode must be `STRICT`. Gateways are not
+    checked, and exceptions for single ports are accepted.
 
-    The mTLS mode of each pod with a proxy must be `STRICT`. Exceptions for single ports are
-    accepted.
+    The mode comes from the PeerAuthentication for the workload, else from that for the namespace,
+    else from that for the mesh. Of several at one level, the oldest applies.
     """
     scope = scope_of(cluster)
     members = [pod for pod in selected(scope.objects("", "Pod"), request) if _is_member(pod)]
     require(members, "pod with an Istio proxy")
+
     policies = sorted(
         scope.objects(SECURITY, "PeerAuthentication"),
-        key=lambda p: p["metadata"]["creationTimestamp"],
+        key=lambda policy: policy["metadata"]["creationTimestamp"],
     )
-    defaults = [
-        p
-        for p in policies
-        if namespace_of(p) in mesh_of(scope).root_namespaces and not selector_of(p)
-    ]
+    for_mesh = []
+    for policy in policies:
+        if namespace_of(policy) in mesh_of(scope).root_namespaces and not selector_of(policy):
+            for_mesh.append(policy)
+
     modes: dict[str, set[str]] = {}
+    weak_modes: dict[str, set[str]] = {}
     for pod in members:
-        local = [p for p in policies if namespace_of(p) == namespace_of(pod)]
-        selecting = [
-            p for p in local if selector_of(p) and selector_of(p).items() <= labels_of(pod).items()
-        ]
-        levels = [*selecting[:1], *[p for p in local if not selector_of(p)][:1], *defaults[:1]]
-        policy = next(
-            (p for p in levels if value_at(p, "spec.mtls.mode") not in {None, "UNSET"}), None
-        )
-        mode = (
-            f"{policy['spec']['mtls']['mode']} by {subject(policy)}"
-            if policy
-            else "PERMISSIVE by default"
-        )
-        modes.setdefault(namespace_of(pod), set()).add(mode)
+        mode, origin = _mtls_mode(pod, policies, for_mesh)
+        modes.setdefault(namespace_of(pod), set()).add(f"{mode} by {origin}")
+        if mode != "STRICT":
+            weak_modes.setdefault(namespace_of(pod), set()).add(f"{mode} by {origin}")
 
     for namespace, in_use in sorted(modes.items()):
-        weak = {mode for mode in in_use if not mode.startswith("STRICT")}
+        weak = weak_modes.get(namespace)
         observation = f"the mTLS mode of its pods is {', '.join(sorted(weak or in_use))}"
         ref = ObjectRef.for_namespace(namespace)
         judge.that(not weak, ref, seen=observation, code="plaintext-accepted", namespace=namespace)
+
+
+def _mtls_mode(pod: Object, policies: list[Object], for_mesh: list[Object]) -> tuple[str, str]:
+    """Returns the mTLS mode of a pod, and what sets it. Both lists start with the oldest policy."""
+    for_workload = []
+    for_namespace = []
+    for policy in policies:
+        if namespace_of(policy) != namespace_of(pod):
+            continue
+
+        selector = selector_of(policy)
+        if not selector:
+            for_namespace.append(policy)
+        elif selector.items() <= labels_of(pod).items():
+            for_workload.append(policy)
+
+    for level in (for_workload, for_namespace, for_mesh):
+        mode = value_at(level[0], "spec.mtls.mode") if level else None
+        if mode not in {None, "UNSET"}:
+            return str(mode), subject(level[0])
+
+    return "PERMISSIVE", "default"
 
 
 def _is_member(pod: Object) -> bool:

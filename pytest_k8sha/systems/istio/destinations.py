@@ -30,30 +30,46 @@ STUB_DOMAIN = re.compile(r".+\.svc\..+\.global")
 
 @lint_rule(IGNORED, REFUSED, NO_FAILOVER, kinds=[(NETWORKING, "DestinationRule")])
 def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
-    """A subset inherits the settings that it lacks, but the settings of a port inherit nothing."""
+    """Checks each traffic policy of a DestinationRule.
+
+    A subset inherits the settings that it lacks, but the settings of a port inherit nothing.
+    """
     spec = spec_of(obj)
     at = FieldPath(obj, ("spec",))
-    common = spec.get("trafficPolicy") or {}
+    common = _traffic_policy(spec)
     # Istio merges the subsets of the rules for one host, and uses the top-level policy of only one rule.
     rules = mesh_of(scope).destination_rules(full_host(spec["host"], namespace_of(obj)))
     specs = [spec_of(rule) for rule in rules if rule["spec"]["host"] == spec["host"]]
-    subsets = [
-        subset.get("trafficPolicy") or {} for each in specs for subset in each.get("subsets") or []
-    ]
-    inheriting = [policy for policy in subsets if "loadBalancer" not in policy]
-    in_subsets = bool(inheriting) and all(map(_detects, inheriting))
+
+    in_subsets = _subsets_detect(specs)
     yield from _with_ports(
         common, at / "trafficPolicy", is_covered=in_subsets, are_ports_covered=in_subsets
     )
-    parents = [common] if common else [each.get("trafficPolicy") or {} for each in specs]
-    in_parent = any(
-        _detects(p)
-        for parent in parents
-        for p in (parent, *(parent.get("portLevelSettings") or []))
-    )
+
+    parents = [common] if common else [_traffic_policy(each) for each in specs]
+    in_parent = any(map(_detects_on_any_port, parents))
     for index, subset in enumerate(spec.get("subsets") or []):
         location = at / "subsets" / index / "trafficPolicy"
-        yield from _with_ports(subset.get("trafficPolicy") or {}, location, is_covered=in_parent)
+        yield from _with_ports(_traffic_policy(subset), location, is_covered=in_parent)
+
+
+def _traffic_policy(spec_or_subset: Object) -> Object:
+    return spec_or_subset.get("trafficPolicy") or {}
+
+
+def _subsets_detect(specs: list[Object]) -> bool:
+    """Returns whether some subsets inherit the top-level loadBalancer, and all of those have outlier detection."""
+    policies = []
+    for spec in specs:
+        policies += [_traffic_policy(subset) for subset in spec.get("subsets") or []]
+
+    inheriting = [policy for policy in policies if "loadBalancer" not in policy]
+    return bool(inheriting) and all(map(_detects, inheriting))
+
+
+def _detects_on_any_port(policy: Object) -> bool:
+    ports = policy.get("portLevelSettings") or []
+    return any(map(_detects, [policy, *ports]))
 
 
 def _detects(policy: Object) -> bool:

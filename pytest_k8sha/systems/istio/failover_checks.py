@@ -12,7 +12,7 @@ from pytest_k8sha.systems.istio.installation_rules import GATEWAY_PORT, NETWORK
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, spec_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import Cluster, Judge, Object
 
 
 @check(
@@ -51,19 +51,16 @@ def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
     ],
 )
 def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
-    """The check passes if each east-west gateway has an external address, and a Gateway has the mode
-    `AUTO_PASSTHROUGH`.
+    """An east-west gateway is a Service with the label `topology.istio.io/network` and the port 15443.
+    It needs an external address or the type `NodePort`. Unless it was generated from a Gateway of
+    the Gateway API, some Gateway of Istio must have the mode `AUTO_PASSTHROUGH`.
     """
-    services = cluster.resource("v1", "Service").list(labels=NETWORK)
-    services = [
-        s
-        for s in services
-        if any(port["port"] == GATEWAY_PORT for port in s["spec"].get("ports") or [])
-    ]
+    labelled = cluster.resource("v1", "Service").list(labels=NETWORK)
+    services = [service for service in labelled if _has_gateway_port(service)]
     require(services, f"Service with the label {NETWORK} and port {GATEWAY_PORT}")
-    forwards = "AUTO_PASSTHROUGH" in str(
-        [spec_of(g) for g in cluster.snapshot.of_kind(NETWORKING, "Gateway")]
-    )
+
+    gateways = cluster.snapshot.of_kind(NETWORKING, "Gateway")
+    forwards = any("AUTO_PASSTHROUGH" in str(spec_of(gateway)) for gateway in gateways)
     for service in services:
         spec = service["spec"]
         is_generated = "gateway.networking.k8s.io/gateway-name" in labels_of(service)
@@ -71,10 +68,11 @@ def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
         if not (has_address or spec["type"] == "NodePort"):
             judge.failed(service, seen="it has no external address", code="no-address")
         elif not (forwards or is_generated):
-            judge.failed(
-                service,
-                seen="no Gateway has the mode AUTO_PASSTHROUGH",
-                code="services-not-exposed",
-            )
+            observation = "no Gateway has the mode AUTO_PASSTHROUGH"
+            judge.failed(service, seen=observation, code="services-not-exposed")
         else:
             judge.passed(service, "it has an address and a Gateway")
+
+
+def _has_gateway_port(service: Object) -> bool:
+    return any(port["port"] == GATEWAY_PORT for port in service["spec"].get("ports") or [])

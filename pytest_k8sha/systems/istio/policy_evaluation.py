@@ -173,13 +173,12 @@ class Istio(Mesh):
         self._rules = cache(self._read_rules)
 
     def conditions(self) -> Iterator[Condition]:
-        yield from (
-            rule for index in range(len(self._policies)) for rule in self._rules(index, "http")
-        )
+        for index in range(len(self._policies)):
+            yield from self._rules(index, "http")
+
         keys = {key for obj in (*self._policies, *self._authentications) for key in _selector(obj)}
-        yield from (
-            Comparison(Variable("target", "label", key), "exists") for key in (*keys, WAYPOINT)
-        )
+        for key in (*keys, WAYPOINT):
+            yield Comparison(Variable("target", "label", key), "exists")
 
     def proxy(self, pod: Object) -> Proxy | None:
         annotations = annotations_of(pod)
@@ -214,64 +213,73 @@ class Istio(Mesh):
         )
 
     def inbound(self, target: Workload) -> InboundProxy | None:
+        """Returns how the pod's proxy decides on a connection; None if no policy of Istio restricts the pod."""
         pod = target.pod
-        homes = sorted({self._settings.root, pod.namespace.name})
-        nearby = [index for home in homes for index in self._by_namespace.get(home, ())]
-        selecting = [
-            i for i in nearby if _selector(self._policies[i]).items() <= pod.labels.items()
-        ]
+        selecting = self._policies_for(pod)
         strict, disabled = self._mutual_tls(pod)
         if not selecting and strict is False:
             return None
 
-        names = (
-            ", ".join(policy_name(self._policies[index]) for index in selecting[:3])
-            or "PeerAuthentication"
-        )
+        # A workload without pods is judged by the proxy that a new pod would get.
         proxy = self.proxy(target.obj) if target.count else _injected(pod.namespace.labels)
-        if proxy is None and target.count:
-            reason = f"the pod has no Istio proxy to enforce {names}"
-            return InboundProxy((allow_all(reason, default=True),), exists=False)
-
         if proxy is None or proxy.mode == "other":
-            subject = (
-                "a gateway or a pod without redirection"
-                if proxy
-                else "a new pod, which may get no proxy"
-            )
-            return InboundProxy((Step(Unknown(f"{names} for {subject}"), "allow"),), exists=False)
+            return self._without_enforcement(target, proxy, selecting)
 
-        is_ambient = proxy.mode == "ambient"
-        bypass = any_of(
-            [proxy.included != "*" and negate(tcp_ports(proxy.included)), tcp_ports(proxy.excluded)]
-        )
         steps = [
-            Step(bypass, "allow", "the port is not redirected to the Istio proxy", default=True),
-            Step(all_of([strict, negate(self.member)]), "deny"),
+            Step(
+                _bypasses(proxy),
+                "allow",
+                "the port is not redirected to the Istio proxy",
+                default=True,
+            )
         ]
-        if proxy.excluded_interfaces:
-            reason = f"connections to the interfaces {proxy.excluded_interfaces} of {target}, which bypass its proxy"
-            steps.insert(1, Step(Unknown(reason), "allow"))
-
         reason = self._possibly_ignored(selecting, pod, proxy)
         if reason:
-            steps[1:1] = [Step(Unknown(reason), "allow"), Step(when=True, action="deny")]
+            steps += [Step(Unknown(reason), "allow"), Step(when=True, action="deny")]
+
+        if proxy.excluded_interfaces:
+            reason = f"connections to the interfaces {proxy.excluded_interfaces} of {target}, which bypass its proxy"
+            steps.append(Step(Unknown(reason), "allow"))
+
+        # Strict mutual TLS rejects the clients outside the mesh.
+        steps.append(Step(all_of([strict, negate(self.member)]), "deny"))
+
+        is_ambient = proxy.mode == "ambient"
         if is_ambient and self._has_waypoint(pod):
             doubt = all_of([self.member, Unknown(f"connections through the waypoint of {target}")])
             steps += [Step(doubt, "allow"), Step(self.member, "deny")]
 
         authenticated = self.member if is_ambient else all_of([self.member, negate(disabled)])
-        for step in self._authorization(
-            [i for i in selecting if not _has_target(self._policies[i])], pod, proxy
-        ):
-            when = assign(
-                step.when, lambda atom: authenticated if atom[0] == AUTHENTICATED.variable else None
-            )
-            steps.append(step._replace(when=when))
+        enforced = [index for index in selecting if not _has_target(self._policies[index])]
+        for step in self._authorization(enforced, pod, proxy):
+            steps.append(_with_authentication(step, authenticated))
 
-        return InboundProxy(
-            tuple(steps), HBONE_PORT if is_ambient or proxy.accepts_tunnel else 0, is_ambient
-        )
+        tunnel_port = HBONE_PORT if is_ambient or proxy.accepts_tunnel else 0
+        return InboundProxy(tuple(steps), tunnel_port, is_ambient)
+
+    def _policies_for(self, pod: Pod) -> list[int]:
+        """Returns the indexes of the policies that select a pod, from its own and from the root namespace."""
+        indexes = []
+        for home in sorted({self._settings.root, pod.namespace.name}):
+            for index in self._by_namespace.get(home, ()):
+                if _selector(self._policies[index]).items() <= pod.labels.items():
+                    indexes.append(index)
+        return indexes
+
+    def _without_enforcement(
+        self, target: Workload, proxy: Proxy | None, selecting: Sequence[int]
+    ) -> InboundProxy:
+        """Returns the steps for a pod that policies select, but that has neither a sidecar nor ambient mode."""
+        policies = [policy_name(self._policies[index]) for index in selecting[:3]]
+        names = ", ".join(policies) or "PeerAuthentication"
+        if proxy:
+            step = Step(Unknown(f"{names} for a gateway or a pod without redirection"), "allow")
+        elif target.count:
+            step = allow_all(f"the pod has no Istio proxy to enforce {names}", default=True)
+        else:
+            step = Step(Unknown(f"{names} for a new pod, which may get no proxy"), "allow")
+
+        return InboundProxy((step,), exists=False)
 
     def _possibly_ignored(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> str:
         """Describes a policy for the pod that its istiod may not read; empty if there is none."""
@@ -360,37 +368,42 @@ class Istio(Mesh):
             return [Unknown(f"{name}, which is not valid ({error})")]
 
     def _mutual_tls(self, pod: Pod) -> tuple[Condition, Condition]:
-        """Returns the ports on which mutual TLS is required, and those on which it is disabled. Of several policies at
-        one level, the oldest applies."""
+        """Returns the ports on which mutual TLS is required, and those on which it is disabled."""
         root = self._settings.root
         home = pod.namespace.name
+        # From the widest level to the narrowest, which inherits a mode that it does not set.
+        levels = [(root, False), (home, False)]
+        if home != root:
+            levels.append((home, True))
+
         mode = "PERMISSIVE"
         by_port: Object = {}
-        for namespace, for_workload in (
-            (root, False),
-            (home, False),
-            (home if home != root else "", True),
-        ):
-            for obj in (
-                obj for obj in self._authentications if obj["metadata"]["namespace"] == namespace
-            ):
-                if (
-                    bool(_selector(obj)) is for_workload
-                    and _selector(obj).items() <= pod.labels.items()
-                ):
-                    mode = _mode(spec_of(obj).get("mtls"), mode)
-                    by_port = spec_of(obj).get("portLevelMtls") or {} if for_workload else {}
-                    break
+        for namespace, for_workload in levels:
+            spec = self._oldest_authentication(pod, namespace, for_workload=for_workload)
+            if spec is not None:
+                mode = _mode(spec.get("mtls"), mode)
+                if for_workload:
+                    by_port = spec.get("portLevelMtls") or {}
 
         other_ports = negate(tcp_ports(",".join(map(str, by_port))))
-        modes = [
-            (other_ports, mode),
-            *((tcp_ports(str(port)), _mode(entry, mode)) for port, entry in by_port.items()),
-        ]
-        strict, disabled = (
-            any_of(ports for ports, each in modes if each == name) for name in ("STRICT", "DISABLE")
-        )
+        modes = [(other_ports, mode)]
+        for port, entry in by_port.items():
+            modes.append((tcp_ports(str(port)), _mode(entry, mode)))
+
+        strict = any_of(ports for ports, each in modes if each == "STRICT")
+        disabled = any_of(ports for ports, each in modes if each == "DISABLE")
         return strict, disabled
+
+    def _oldest_authentication(
+        self, pod: Pod, namespace: str, *, for_workload: bool
+    ) -> Object | None:
+        """Returns the spec of the PeerAuthentication that applies at one level. Of several, that is the oldest."""
+        for obj in self._authentications:
+            if obj["metadata"]["namespace"] == namespace:
+                selector = _selector(obj)
+                if bool(selector) is for_workload and selector.items() <= pod.labels.items():
+                    return spec_of(obj)
+        return None
 
     def _has_waypoint(self, pod: Pod) -> bool:
         labels = [pod.labels, pod.namespace.labels, *map(labels_of, self._view.services(pod))]
@@ -406,6 +419,20 @@ def _allow_rule(policy: Object, number: int) -> AllowRule | None:
         return AllowRule(name)
 
     return without_source(name, "from", "to" if rules[1:] and "to" in rule else "")
+
+
+def _bypasses(proxy: Proxy) -> Condition:
+    """Returns the ports that are not redirected to a proxy."""
+    not_included = False if proxy.included == "*" else negate(tcp_ports(proxy.included))
+    return any_of([not_included, tcp_ports(proxy.excluded)])
+
+
+def _with_authentication(step: Step, authenticated: Condition) -> Step:
+    """Replaces the placeholder `AUTHENTICATED` in a step with the condition that holds for its target."""
+    when = assign(
+        step.when, lambda atom: authenticated if atom[0] == AUTHENTICATED.variable else None
+    )
+    return step._replace(when=when)
 
 
 def _mode(entry: Object | None, inherited: str) -> str:

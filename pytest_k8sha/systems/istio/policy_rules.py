@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Literal
@@ -28,6 +28,9 @@ if TYPE_CHECKING:
 
 Filter = Literal["http", "tcp", "ztunnel"]
 """What evaluates a rule: a sidecar on an HTTP port, a sidecar on a TCP port, or the node proxy of ambient mode."""
+
+_Field = tuple[str, Sequence[str], bool]
+"""An attribute of a connection or request, its values, and whether they are excluded."""
 
 ATTRIBUTES = {
     "principals": "source.principal",
@@ -68,29 +71,29 @@ class RuleReader:
     trust_domains: Sequence[str]
 
     def condition(self, rule: Object) -> Condition:
-        sources = [list(_fields(entry.get("source") or {})) for entry in rule.get("from") or ()]
-        operations = [list(_fields(entry.get("operation") or {})) for entry in rule.get("to") or ()]
-        when = [
-            (entry["key"], entry[field], field == "notValues")
-            for entry in rule.get("when") or ()
-            for field in ("values", "notValues")
-            if entry.get(field)
-        ]
-        keys = [key for fields in (*sources, *operations, when) for key, _, _ in fields]
-        if self.allows and any(map(self._is_invisible, keys)):
-            return False  # the whole rule is dropped
+        """Returns when a rule matches: any of its sources, any of its operations, and all of its conditions."""
+        sources = [_fields(entry.get("source")) for entry in rule.get("from") or ()]
+        operations = [_fields(entry.get("operation")) for entry in rule.get("to") or ()]
+        when = _fields_of_when(rule)
+        if self.allows:
+            for fields in (*sources, *operations, when):
+                if any(self._is_invisible(key) for key, _, _ in fields):
+                    return False  # the whole rule is dropped
 
-        parts = [
-            any_of(map(self._all, entries)) for entries in (sources, operations, [when]) if entries
-        ]
-        return all_of([*parts, *unknown_fields(rule, {"from", "to", "when"}, self.policy)])
+        parts = []
+        for alternatives in (sources, operations, [when]):
+            if alternatives:
+                parts.append(any_of(map(self._all, alternatives)))
+
+        doubts = unknown_fields(rule, {"from", "to", "when"}, self.policy)
+        return all_of([*parts, *doubts])
 
     def _is_invisible(self, key: str) -> bool:
         if self.filter == "ztunnel" and key in {"remote.ip", "connection.sni"}:
             return True
         return self.filter != "http" and key.startswith("request.")
 
-    def _all(self, fields: Sequence[tuple[str, Sequence[str], bool]]) -> Condition:
+    def _all(self, fields: Sequence[_Field]) -> Condition:
         parts: list[Condition] = []
         for key, values, negated in fields:
             if not self._is_invisible(key):
@@ -147,13 +150,24 @@ class RuleReader:
         return BySourceNamespace(lambda namespace: bool(pattern.match(f"{namespace}/sa/")))
 
 
-def _fields(entry: Object) -> Iterator[tuple[str, Sequence[str], bool]]:
-    """Yields the attribute, the values, and whether they are excluded."""
-    for field, values in entry.items():
+def _fields(entry: Object | None) -> list[_Field]:
+    """Returns the fields of a source or an operation."""
+    fields = []
+    for field, values in (entry or {}).items():
         negated = field.startswith("not")
-        name = field[3:4].lower() + field[4:] if negated else field
+        name = field[3:4].lower() + field[4:] if negated else field  # notPorts becomes ports
         if values:
-            yield ATTRIBUTES.get(name, field), values, negated
+            fields.append((ATTRIBUTES.get(name, field), values, negated))
+    return fields
+
+
+def _fields_of_when(rule: Object) -> list[_Field]:
+    fields = []
+    for entry in rule.get("when") or ():
+        for field in ("values", "notValues"):
+            if entry.get(field):
+                fields.append((entry["key"], entry[field], field == "notValues"))
+    return fields
 
 
 def _pattern(variable: Variable, value: str) -> Comparison:

@@ -38,6 +38,7 @@ TEST_TRAFFIC = Rule(
 )
 
 _SELECTS_CALLERS = {"headers", "queryParams", "sourceLabels", "sourceNamespace"}
+_CERTIFICATE_FIELDS = {"credentialName", "credentialNames", "serverCertificate", "tlsCertificates"}
 _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
 """Parts of the labels that an endpoint gets from Istio, its node or its controller."""
 
@@ -53,85 +54,101 @@ _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
 def virtual_service(obj: Object, scope: Scope) -> Iterator[Finding]:
     mesh = mesh_of(scope)
     at = FieldPath(obj, ("spec",))
-    yield from _bindings(obj, mesh)
+    yield from _binding_mistakes(obj, mesh)
     for protocol in ("http", "tls", "tcp"):
         routes = spec_of(obj).get(protocol) or []
         for index, route in enumerate(routes):
-            yield from _shadowed(route, routes[:index], at / protocol / index)
-            yield from _destinations(route, mesh, at / protocol / index)
-            yield from _http_options(route, at / protocol / index) if protocol == "http" else ()
+            location = at / protocol / index
+            yield from _shadowed_matches(route, routes[:index], location)
+            yield from _target_mistakes(route, mesh, location)
+            yield from _mirror_mistakes(route, mesh, location)
+            if protocol == "http":
+                yield from _http_option_mistakes(route, location)
 
     yield from amount_mistakes(obj, Path(__file__).with_name("relations.yaml"), IGNORED)
 
 
-def _bindings(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
+def _binding_mistakes(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
+    """Finds a VirtualService that is not bound to a Gateway that serves its hosts."""
     namespace = namespace_of(obj)
     at = FieldPath(obj, ("spec",))
     hosts = [full_host(host, namespace) for host in spec_of(obj).get("hosts") or []]
     references = spec_of(obj).get("gateways") or []
+    if not references:
+        yield from _hosts_without_gateway(hosts, mesh, at / "hosts")
+
     for index, reference in enumerate(references):
         home, _, name = reference.rpartition("/")
         # The deprecated form NAME.NAMESPACE.svc is not resolved.
         if reference == "mesh" or "." in name:
             continue
+        if home in {"", "."}:
+            home = namespace
 
-        home = namespace if home in {"", "."} else home
+        location = at / "gateways" / index
         gateway = mesh.scope.by_name(NETWORKING, "Gateway", home).get(name)
         if gateway:
-            yield from _served(hosts, gateway, at / "gateways" / index, is_cluster=mesh.is_cluster)
-            yield from () if mesh.is_cluster else _claims_without_token(obj, gateway, mesh)
+            yield from _unserved_hosts(hosts, gateway, location, is_cluster=mesh.is_cluster)
+            if not mesh.is_cluster:
+                yield from _claims_without_token(obj, gateway, mesh)
         elif mesh.is_cluster:
             message = f"Gateway {home}/{name} does not exist"
             remedy = "create it, or refer to it as NAMESPACE/NAME"
-            yield NEVER_MATCHES.failed(
-                f"no-gateway:{name}", at / "gateways" / index, message, remedy
-            )
-
-    for host in hosts if not references else ():
-        if not (
-            ".svc" in host
-            or "*" in host
-            or "$" in host
-            or any(overlap(host, h) for h in mesh.entry_hosts)
-        ):
-            message = f"it names no gateway, so it does not apply to requests for {host} from outside the mesh"
-            remedy = "list the Gateway under gateways; for callers inside the mesh, declare the host in a ServiceEntry"
-            yield NEVER_MATCHES.failed(
-                f"mesh-only:{host}", at / "hosts", message, remedy, "warning"
-            )
+            yield NEVER_MATCHES.failed(f"no-gateway:{name}", location, message, remedy)
 
 
-def _served(
+def _hosts_without_gateway(hosts: list[str], mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+    """Finds the external hosts of a VirtualService that applies only inside the mesh."""
+    for host in hosts:
+        may_be_internal = ".svc" in host or "*" in host or "$" in host
+        if may_be_internal or any(overlap(host, other) for other in mesh.entry_hosts):
+            continue
+
+        message = f"it names no gateway, so it does not apply to requests for {host} from outside the mesh"
+        remedy = "list the Gateway under gateways; for callers inside the mesh, declare the host in a ServiceEntry"
+        yield NEVER_MATCHES.failed(f"mesh-only:{host}", at, message, remedy, "warning")
+
+
+def _unserved_hosts(
     hosts: list[str], gateway: Object, at: FieldPath, *, is_cluster: bool
 ) -> Iterator[Finding]:
-    """A host of a server, in the form NAMESPACE/HOST, accepts only the VirtualServices of that namespace."""
+    """Finds the reason why a Gateway does not use a VirtualService with these hosts.
+
+    A host of a server, in the form NAMESPACE/HOST, accepts only the VirtualServices of that namespace.
+    """
     home = namespace_of(gateway)
     name = name_of(gateway)
     namespace = namespace_of(at.obj)
-    served = [
-        host.rpartition("/")
-        for server in spec_of(gateway).get("servers") or []
-        for host in server["hosts"]
-    ]
-    if not hosts or "$" in f"{namespace}{hosts}{served}":
+    served = []
+    for server in spec_of(gateway).get("servers") or []:
+        served += [host.rpartition("/") for host in server["hosts"]]
+
+    has_variable = "$" in f"{namespace}{hosts}{served}"
+    if not hosts or has_variable:
         return
 
-    matching = [
-        (owner, other)
-        for owner, _, other in served
-        if any(overlap(h, full_host(other, home)) for h in hosts)
-    ]
-    owners = {home if owner == "." else owner or "*" for owner, _ in matching}
+    owners = set()  # the namespaces from which the Gateway accepts routes for the hosts
+    shared_hosts = []
+    for owner, _, served_host in served:
+        overlapping = [host for host in hosts if overlap(host, full_host(served_host, home))]
+        if not overlapping:
+            continue
+
+        shared_hosts += overlapping
+        if owner == ".":
+            owners.add(home)
+        else:
+            owners.add(owner or "*")
+
     if not owners:
         names = ", ".join(sorted({host for _, _, host in served}))
-        message = f"Gateway {home}/{name} serves none of its hosts{names and f', only {names}'}"
-        yield NEVER_MATCHES.failed(
-            f"host-not-served:{name}", at, message, "add the host to a server of the Gateway"
-        )
+        only = f", only {names}" if names else ""
+        message = f"Gateway {home}/{name} serves none of its hosts{only}"
+        remedy = "add the host to a server of the Gateway"
+        yield NEVER_MATCHES.failed(f"host-not-served:{name}", at, message, remedy)
     elif not owners & {"*", namespace}:
         message = f"Gateway {home}/{name} accepts routes for its hosts only from {', '.join(sorted(owners))}"
-        host = next(host for host in hosts if overlap(host, full_host(matching[0][1], home)))
-        remedy = f"add {namespace}/{host} to the hosts of the Gateway's server"
+        remedy = f"add {namespace}/{shared_hosts[0]} to the hosts of the Gateway's server"
         # A manifest without a namespace may be applied to any.
         severity: Severity = "warning" if namespace == "default" and not is_cluster else "error"
         yield NEVER_MATCHES.failed(f"namespace-not-served:{name}", at, message, remedy, severity)
@@ -154,33 +171,38 @@ def _claims_without_token(obj: Object, gateway: Object, mesh: MeshObjects) -> It
         )
 
 
-def _shadowed(route: Object, earlier: list[Object], at: FieldPath) -> Iterator[Finding]:
-    """A request that no route of a delegate matches goes on to the next route."""
-    matches = [
-        match
-        for other in earlier
-        if "delegate" not in other
-        for match in other.get("match") or [{}]
-    ]
-    covered = [
-        any(_covers(wider, match) for wider in matches) for match in route.get("match") or [{}]
-    ]
-    if any(covered) and not all(covered):
-        message = "this match is never used, because an earlier route takes its requests"
-        index = covered.index(True)
-        code = f"match-shadowed:{at.path[-1]}"
-        remedy = "put the more specific route first, or remove this match"
-        yield NEVER_MATCHES.failed(code, at / "match" / index, message, remedy, "warning")
-    elif all(covered):
+def _matches_of(route: Object) -> list[Object]:
+    """Returns the matches of a route. A route without any has one that takes every request."""
+    return route.get("match") or [{}]
+
+
+def _shadowed_matches(route: Object, earlier: list[Object], at: FieldPath) -> Iterator[Finding]:
+    """Finds a route, or a match of it, whose requests the earlier routes take."""
+    earlier_matches: list[Object] = []
+    for other in earlier:
+        # A request that no route of a delegate matches goes on to the next route.
+        if "delegate" not in other:
+            earlier_matches += _matches_of(other)
+
+    covered = []
+    for match in _matches_of(route):
+        covered.append(any(_covers(wider, match) for wider in earlier_matches))
+
+    if all(covered):
         message = "this route is never used, because earlier routes match all of its requests"
-        code = f"route-shadowed:{at.path[-1]}"
         remedy = "put the more specific route first, or remove this one"
-        yield NEVER_MATCHES.failed(
-            code, at, message, remedy, None if route.get("match") else "warning"
-        )
+        severity: Severity | None = None if route.get("match") else "warning"
+        yield NEVER_MATCHES.failed(f"route-shadowed:{at.path[-1]}", at, message, remedy, severity)
+    elif any(covered):
+        location = at / "match" / covered.index(True)
+        message = "this match is never used, because an earlier route takes its requests"
+        remedy = "put the more specific route first, or remove this match"
+        code = f"match-shadowed:{at.path[-1]}"
+        yield NEVER_MATCHES.failed(code, location, message, remedy, "warning")
 
 
 def _covers(wider: Object, match: Object) -> bool:
+    """Returns whether ``wider`` takes every request that ``match`` takes."""
     if match.get("ignoreUriCase") and "uri" in wider and not wider.get("ignoreUriCase"):
         return False
 
@@ -204,33 +226,41 @@ def _covers(wider: Object, match: Object) -> bool:
     return True
 
 
-def _destinations(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+def _target_mistakes(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+    """Checks the weights of a route's destinations, and each destination that gets requests."""
     targets = route.get("route") or []
+    is_split = len(targets) > 1
     total = sum(target.get("weight", 0) for target in targets)
-    if targets[1:] and not total:
-        yield REFUSED.failed(
-            "no-weight", at / "route", "none of its destinations has a weight", "give each a weight"
-        )
-    elif targets[1:] and total != 100:
+    if is_split and not total:
+        message = "none of its destinations has a weight"
+        yield REFUSED.failed("no-weight", at / "route", message, "give each a weight")
+    elif is_split and total != 100:
         message = f"its weights add up to {total}, so they are not percentages: each gets its weight out of {total}"
-        yield IGNORED.failed(
-            "weights-not-100", at / "route", message, "let the weights add up to 100", "warning"
-        )
+        remedy = "let the weights add up to 100"
+        yield IGNORED.failed("weights-not-100", at / "route", message, remedy, "warning")
 
     for index, target in enumerate(targets):
-        if target.get("weight") or not targets[1:]:
-            share = f"{100 * target['weight'] / total:.3g} % of the" if targets[1:] else "the"
-            effect = f"{share} requests of this route fail"
-            yield from _destination(
-                target["destination"], mesh, at / "route" / index / "destination", effect
-            )
+        if not is_split:
+            effect = "the requests of this route fail"
+        elif target.get("weight"):
+            percent = 100 * target["weight"] / total
+            effect = f"{percent:.3g} % of the requests of this route fail"
+        else:
+            continue
 
-    mirrors = [
-        (m["destination"], at / "mirrors" / index)
-        for index, m in enumerate(route.get("mirrors") or [])
-    ]
-    for mirror, location in [(route["mirror"], at / "mirror")] if route.get("mirror") else mirrors:
-        yield from _destination(mirror, mesh, location, "no request is mirrored")
+        location = at / "route" / index / "destination"
+        yield from _destination_mistakes(target["destination"], mesh, location, effect)
+
+
+def _mirror_mistakes(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+    mirrors = []
+    for index, entry in enumerate(route.get("mirrors") or []):
+        mirrors.append((entry["destination"], at / "mirrors" / index))
+    if route.get("mirror"):
+        mirrors = [(route["mirror"], at / "mirror")]
+
+    for mirror, location in mirrors:
+        yield from _destination_mistakes(mirror, mesh, location, "no request is mirrored")
         if not _is_read_only(route):
             message = "it mirrors requests of every method, so a write is executed twice if both sides share data"
             remedy = (
@@ -239,28 +269,16 @@ def _destinations(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[F
             yield TEST_TRAFFIC.failed("writes-mirrored", location, message, remedy, "note")
 
 
-def _destination(
+def _destination_mistakes(
     destination: Object, mesh: MeshObjects, at: FieldPath, effect: str
 ) -> Iterator[Finding]:
+    """Checks the host, port and subset of a destination. ``effect`` says what a mistake does to the requests."""
     written = destination["host"]
-    subset = destination.get("subset")
     host = full_host(written, namespace_of(at.obj))
     service = mesh.services.get(host)
     is_entry = any(overlap(host, other) for other in mesh.entry_hosts)
     if not (service or is_entry):
-        completed = f"{written.removesuffix('.svc')}.svc.cluster.local"
-        if completed in mesh.services:
-            message = (
-                f"Istio does not complete a host with a dot, so {written} is unknown and {effect}"
-            )
-            yield NO_DESTINATION.failed(
-                f"no-host:{written}", at / "host", message, f"write {completed}"
-            )
-        elif mesh.has_all_pods and ".svc." in host and ".clusterset." not in written:
-            message = f"no Service or ServiceEntry has the host {written}, so {effect}"
-            yield NO_DESTINATION.failed(
-                f"no-host:{written}", at / "host", message, "correct the host"
-            )
+        yield from _unknown_host(written, host, mesh, at / "host", effect)
 
     ports = [port["port"] for port in spec_of(service or {}).get("ports") or []]
     number = value_at(destination, "port.number")
@@ -270,41 +288,62 @@ def _destination(
         remedy = f"use a port of the Service, not of its pods: {', '.join(map(str, ports))}"
         yield NO_DESTINATION.failed(f"no-port:{written}:{number}", at / "port", message, remedy)
 
-    if len({*ports}) > 1 and not number and host not in mesh_hosts(at.obj):
+    if len(set(ports)) > 1 and not number and host not in mesh_hosts(at.obj):
         message = f"Service {written} has several ports; unless one is the port that a request arrives on, {effect}"
-        yield NO_DESTINATION.failed(
-            f"port-not-chosen:{written}", at, message, "set port.number", "warning"
-        )
+        code = f"port-not-chosen:{written}"
+        yield NO_DESTINATION.failed(code, at, message, "set port.number", "warning")
 
-    yield from _hidden([*filter(None, [service]), *entries], written, at / "host")
-    if not subset:
+    owners = [service, *entries] if service else list(entries)
+    yield from _unexported_destination(owners, written, at / "host")
+
+    subset = destination.get("subset")
+    if subset:
+        yield from _subset_mistakes(subset, written, mesh, at / "subset", effect)
+
+
+def _unknown_host(
+    written: str, host: str, mesh: MeshObjects, at: FieldPath, effect: str
+) -> Iterator[Finding]:
+    """Reports a host that no known Service or ServiceEntry has, unless it may be defined elsewhere."""
+    code = f"no-host:{written}"
+    completed = f"{written.removesuffix('.svc')}.svc.cluster.local"
+    if completed in mesh.services:
+        message = f"Istio does not complete a host with a dot, so {written} is unknown and {effect}"
+        yield NO_DESTINATION.failed(code, at, message, f"write {completed}")
+    elif mesh.has_all_pods and ".svc." in host and ".clusterset." not in written:
+        message = f"no Service or ServiceEntry has the host {written}, so {effect}"
+        yield NO_DESTINATION.failed(code, at, message, "correct the host")
+
+
+def _subset_mistakes(
+    subset: str, written: str, mesh: MeshObjects, at: FieldPath, effect: str
+) -> Iterator[Finding]:
+    """Finds a subset of the host ``written`` that is not defined, or that selects no pod."""
+    host = full_host(written, namespace_of(at.obj))
+    rules = mesh.destination_rules(host)
+    definitions = []
+    for rule in rules:
+        subsets = spec_of(rule).get("subsets") or []
+        definitions += [entry for entry in subsets if entry["name"] == subset]
+
+    if definitions:
+        service = mesh.services.get(host)
+        if service and len(definitions) == 1:
+            yield from _empty_subset(definitions[0], service, mesh, at, effect)
         return
 
-    rules = mesh.destination_rules(host)
-    subsets = [
-        entry
-        for rule in rules
-        for entry in spec_of(rule).get("subsets") or []
-        if entry["name"] == subset
-    ]
-    if not subsets:
-        is_proved = mesh.is_cluster or any("*" not in spec_of(rule)["host"] for rule in rules)
-        if not is_proved and _is_defined_elsewhere(written, subset, mesh):
-            return
-
-        where = "" if is_proved else " in the manifests"
-        message = f"no DestinationRule{where} defines the subset {subset} of {written}"
-        message += f", so {effect}" if is_proved else f"; without one, {effect}"
-        remedy = "define the subset in the host's DestinationRule before you route to it"
-        severity: Severity = "error" if is_proved else "warning"
-        yield NO_DESTINATION.failed(
-            f"no-subset:{written}:{subset}", at / "subset", message, remedy, severity
-        )
-    elif service and len(subsets) == 1:
-        yield from _empty_subset(subsets[0], service, mesh, at / "subset", effect)
+    code = f"no-subset:{written}:{subset}"
+    remedy = "define the subset in the host's DestinationRule before you route to it"
+    is_proved = mesh.is_cluster or any("*" not in spec_of(rule)["host"] for rule in rules)
+    if is_proved:
+        message = f"no DestinationRule defines the subset {subset} of {written}, so {effect}"
+        yield NO_DESTINATION.failed(code, at, message, remedy, "error")
+    elif not _is_defined_elsewhere(written, subset, mesh):
+        message = f"no DestinationRule in the manifests defines the subset {subset} of {written}; without one, {effect}"
+        yield NO_DESTINATION.failed(code, at, message, remedy, "warning")
 
 
-def _hidden(owners: list[Object], host: str, at: FieldPath) -> Iterator[Finding]:
+def _unexported_destination(owners: list[Object], host: str, at: FieldPath) -> Iterator[Finding]:
     """Finds a destination that is not exported to the namespaces that use the route."""
     visible = {namespace for owner in owners for namespace in exported_to(owner)}
     callers = exported_to(at.obj) - {"*"} or {namespace_of(at.obj)}
@@ -315,43 +354,51 @@ def _hidden(owners: list[Object], host: str, at: FieldPath) -> Iterator[Finding]
 
 
 def _is_defined_elsewhere(host: str, subset: str, mesh: MeshObjects) -> bool:
-    """Files with several versions of a VirtualService are linted separately, and so without their DestinationRule."""
-    return any(
-        spec.get("host", "").partition(".")[0] == host.partition(".")[0] and entry["name"] == subset
-        for spec in map(spec_of, mesh.scope.anywhere(NETWORKING, "DestinationRule"))
-        for entry in spec.get("subsets") or []
-    )
+    """Returns whether any linted file defines the subset.
+
+    Files with several versions of a VirtualService are linted separately, and so without their DestinationRule.
+    """
+    short_name = host.partition(".")[0]
+    for rule in mesh.scope.anywhere(NETWORKING, "DestinationRule"):
+        spec = spec_of(rule)
+        for entry in spec.get("subsets") or []:
+            if spec.get("host", "").partition(".")[0] == short_name and entry["name"] == subset:
+                return True
+    return False
 
 
 def _empty_subset(
     subset: Object, service: Object, mesh: MeshObjects, at: FieldPath, effect: str
 ) -> Iterator[Finding]:
-    """Another value of a label may be in other manifests or clusters. A label that no pod has is a mistake."""
-    labels = {
-        k: v
-        for k, v in (subset.get("labels") or {}).items()
-        if not any(part in k for part in _ADDED_LABELS)
-    }
-    pods = [pod.labels for pod in mesh.pods[namespace_of(service)] if pod.is_selected_by(service)]
-    if (
-        not pods
-        or mesh.scope.objects(NETWORKING, "WorkloadEntry")
-        or any(labels.items() <= p.items() for p in pods)
-    ):
+    """Finds a subset whose labels no pod of the Service has."""
+    labels = {}
+    for key, value in (subset.get("labels") or {}).items():
+        if not any(part in key for part in _ADDED_LABELS):
+            labels[key] = value
+
+    pods = [pod for pod in mesh.pods[namespace_of(service)] if pod.is_selected_by(service)]
+    if not pods or mesh.scope.objects(NETWORKING, "WorkloadEntry"):
+        return
+    if any(labels.items() <= pod.labels.items() for pod in pods):
         return
 
-    is_proved = mesh.has_all_pods or not (
-        mesh.is_cluster or all(any(key in pod for pod in pods) for key in labels)
-    )
-    selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    message = f"the subset {subset['name']} selects {selector}, which no pod of Service {name_of(service)} has"
-    message += f", so {effect}" if is_proved else f" here; unless such pods run elsewhere, {effect}"
-    remedy = "add the labels to the pod template; to select a cluster, use the label topology.istio.io/cluster"
+    # Another value of a label may be in other manifests or clusters. A label that no pod has is a mistake.
+    keys_in_use = {key for pod in pods for key in pod.labels}
+    has_unused_key = not keys_in_use.issuperset(labels)
+    is_proved = mesh.has_all_pods or (has_unused_key and not mesh.is_cluster)
+
     code = f"empty-subset:{name_of(service)}:{subset['name']}"
-    yield NO_DESTINATION.failed(code, at, message, remedy, None if is_proved else "warning")
+    selector = ",".join(f"{key}={value}" for key, value in labels.items())
+    problem = f"the subset {subset['name']} selects {selector}, which no pod of Service {name_of(service)} has"
+    remedy = "add the labels to the pod template; to select a cluster, use the label topology.istio.io/cluster"
+    if is_proved:
+        yield NO_DESTINATION.failed(code, at, f"{problem}, so {effect}", remedy)
+    else:
+        message = f"{problem} here; unless such pods run elsewhere, {effect}"
+        yield NO_DESTINATION.failed(code, at, message, remedy, "warning")
 
 
-def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
+def _http_option_mistakes(route: Object, at: FieldPath) -> Iterator[Finding]:
     actions = [key for key in ("route", "redirect", "directResponse", "delegate") if route.get(key)]
     if len(actions) != 1:
         message = f"the route has {' and '.join(actions) or 'no action'}"
@@ -360,7 +407,7 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
         )
 
     fault = route.get("fault") or {}
-    if fault and not all(_SELECTS_CALLERS & match.keys() for match in route.get("match") or [{}]):
+    if fault and not all(_SELECTS_CALLERS & match.keys() for match in _matches_of(route)):
         for kind, verb in (("abort", "aborts"), ("delay", "delays")):
             percent = value_at(fault, f"{kind}.percentage.value") or value_at(
                 fault, f"{kind}.percent"
@@ -389,52 +436,45 @@ def _http_options(route: Object, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(REFUSED, NEVER_MATCHES, kinds=[(NETWORKING, "Gateway")])
 def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
-    selector = spec_of(obj).get("selector") or {}
-    known = getattr(scope, "pods", ())  # a caller from an earlier release may pass None
-    pods = [pod for pod in known if selector and selector.items() <= pod.labels.items()]
-    services = [
-        s
-        for p in pods
-        for s in scope.by_name("", "Service", p.namespace).values()
-        if p.is_selected_by(s)
-    ]
-    ports = {
-        p.get(key)
-        for s in services
-        for p in spec_of(s).get("ports") or []
-        for key in ("port", "targetPort")
-    }
+    services = _services_of_gateway(obj, scope)
+    exposed_ports = set()
+    for service in services:
+        for port in spec_of(service).get("ports") or []:
+            exposed_ports |= {port.get("port"), port.get("targetPort")}
+
     for index, server in enumerate(spec_of(obj).get("servers") or []):
         at = FieldPath(obj, ("spec", "servers", index))
         tls = server.get("tls") or {}
         protocol = server["port"]["protocol"].upper()
         mode = tls.get("mode")
-        has_certificate = tls.keys() & {
-            "credentialName",
-            "credentialNames",
-            "serverCertificate",
-            "tlsCertificates",
-        }
-        if ports and (number := server["port"]["number"]) not in ports:
+        if exposed_ports and server["port"]["number"] not in exposed_ports:
+            number = server["port"]["number"]
             message = f"Service {name_of(services[0])} of its pods has no port {number}, so no request arrives there"
-            yield NEVER_MATCHES.failed(
-                f"port-not-exposed:{number}", at / "port", message, "add the port", "warning"
-            )
+            code = f"port-not-exposed:{number}"
+            yield NEVER_MATCHES.failed(code, at / "port", message, "add the port", "warning")
 
         if protocol in {"HTTPS", "TLS"} and server.get("tls") is None:
-            yield REFUSED.failed(
-                "no-tls", at, f"the {protocol} server has no tls settings", "set tls.mode"
-            )
+            message = f"the {protocol} server has no tls settings"
+            yield REFUSED.failed("no-tls", at, message, "set tls.mode")
         elif mode in {"SIMPLE", "MUTUAL"} and protocol in {"HTTP", "HTTP2", "GRPC"}:
-            yield REFUSED.failed(
-                "tls-on-http", at / "tls", f"the {protocol} server has TLS", "set protocol: HTTPS"
-            )
-        elif mode in {"SIMPLE", "MUTUAL"} and not has_certificate:
+            message = f"the {protocol} server has TLS"
+            yield REFUSED.failed("tls-on-http", at / "tls", message, "set protocol: HTTPS")
+        elif mode in {"SIMPLE", "MUTUAL"} and not tls.keys() & _CERTIFICATE_FIELDS:
             message = f"the mode {mode} needs a certificate"
             yield REFUSED.failed("no-certificate", at / "tls", message, "set credentialName")
 
 
+def _services_of_gateway(obj: Object, scope: Scope) -> list[Object]:
+    """Returns the Services in front of the pods that a Gateway selects."""
+    selector = spec_of(obj).get("selector") or {}
+    pods = getattr(scope, "pods", ())  # a caller from an earlier release may pass None
+    services = []
+    for pod in pods:
+        if selector and selector.items() <= pod.labels.items():
+            candidates = scope.by_name("", "Service", pod.namespace).values()
+            services += [service for service in candidates if pod.is_selected_by(service)]
+    return services
+
+
 def _is_read_only(route: Object) -> bool:
-    return all(
-        value_at(match, "method.exact") in {"GET", "HEAD"} for match in route.get("match") or [{}]
-    )
+    return all(value_at(match, "method.exact") in {"GET", "HEAD"} for match in _matches_of(route))

@@ -145,7 +145,7 @@ def test_unreadable_workloads_are_not_back(
     monkeypatch.setattr(drill, "_STEP_TIMEOUT", 0.1)
     nothing: Any = None
     found = drill.Drill(nothing, None, 1, "", [], nothing, nothing, None, canary="node-1")
-    with drill._noted(found, "the workloads could not be read"):
+    with drill._recording_error(found, "the workloads could not be read"):
         drill._await_workloads(nothing, found, {"Deployment shop/web": Pods(3, 3)})
     judge = Judge()
     etcd.converging(judge, found)
@@ -218,7 +218,7 @@ def test_a_snapshot_from_before_the_drill_is_no_fault(
         name: Pods(3, 3)
         for name in ("Deployment shop/web", "Deployment shop/new", "Deployment n/kept")
     }
-    drill._look(cluster, found, "n", before, [])
+    drill._record_state(cluster, found, "n", before, [])
     judge = Judge()
     etcd.converging(judge, found)
     assert judge.conclude()[0] is verdict, judge.findings
@@ -252,11 +252,11 @@ class Dead:
                 None,
             ),
             (drill, "restore_members"): [],
-            (drill, "_look"): None,
+            (drill, "_record_state"): None,
         }
         for (where, name), answer in answers.items():
             patch.setattr(where, name, lambda *_, answer=answer, **__: answer)
-        patch.setattr(drill, "_lose", self.lose)
+        patch.setattr(drill, "_kill_members", self.lose)
 
     def lose(self, *_: Any) -> Fault:
         self.lost = True
@@ -341,7 +341,7 @@ def test_a_member_is_read_as_it_was_restored(now: int, read: int) -> None:
         status=lambda: {"leader": "1"},
         watch=lambda *_, **__: end,
     )
-    found = drill._member(
+    found = drill._read_member(
         cast(Any, gateway),
         drill.ExaminedSnapshot(Path("s.db"), Integrity(1), revision=7),
         8,
