@@ -317,7 +317,13 @@ class AddOn:
 
 @dataclass(kw_only=True, eq=False)
 class DatabaseSystem:
-    """What a database product or its operator adds. Each field is a list, or a `Lazy.part` that names one."""
+    """What a database product or its operator adds. Each field is a list, or a `Lazy.part` that names one.
+
+    For example::
+
+        databases = DatabaseSystem(engines=Lazy.part(".engines:ENGINES"))
+        SYSTEM = System("ExampleDB", __name__, provides=[databases])
+    """
 
     engines: Sequence[Engine] | Lazy = ()
     operators: Sequence[DatabaseOperator] | Lazy = ()
@@ -331,7 +337,13 @@ class DatabaseSystem:
 @dataclass(kw_only=True, eq=False)
 class FailoverTool:
     """What a system adds to failover plans and to the response to an outage. Each field is a list, or a `Lazy.part`
-    that names one."""
+    that names one.
+
+    For example::
+
+        tool = FailoverTool(mechanisms=Lazy.part(".mechanisms:MECHANISMS"))
+        SYSTEM = System("Example Balancer", __name__, provides=[tool])
+    """
 
     mechanisms: Sequence[MechanismKind] | Lazy = ()
     alert_sources: Sequence[AlertSource] | Lazy = ()
@@ -341,7 +353,13 @@ class FailoverTool:
 
 @dataclass(kw_only=True, eq=False)
 class IngressSystem:
-    """What a system adds to the checks of inbound traffic. Each field is a list, or a `Lazy.part` that names one."""
+    """What a system adds to the checks of inbound traffic. Each field is a list, or a `Lazy.part` that names one.
+
+    For example::
+
+        ingress = IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS"))
+        SYSTEM = System("Example Edge", __name__, provides=[ingress])
+    """
 
     controllers: Sequence[IngressController] | Lazy = ()
     route_apis: Sequence[RouteAPI] | Lazy = ()
@@ -355,7 +373,13 @@ class IngressSystem:
 @dataclass(kw_only=True, eq=False)
 class StorageSystem:
     """What a backup tool, a datastore or an object store adds. Each field is a list, or a `Lazy.part` that names
-    one."""
+    one.
+
+    For example::
+
+        storage = StorageSystem(ledger_stores=Lazy.part(".ledger_stores:LEDGER_STORES"))
+        SYSTEM = System("Example Store", __name__, provides=[storage])
+    """
 
     plan_sections: Sequence[RestorePlanSection] | Lazy = ()
     plan_validators: Sequence[Callable[[Plan], None]] | Lazy = ()

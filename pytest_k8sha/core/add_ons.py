@@ -10,7 +10,13 @@ from typing import Any
 
 @dataclass(frozen=True)
 class DriftRule:
-    """What a system adds to the comparison of clusters, and what it exempts."""
+    """What a system adds to the comparison of clusters, and what it exempts.
+
+    For example::
+
+        rule = DriftRule(annotations=("example.com/revision",), kinds=(("example.com", "Release"),))
+        AddOn(drift_rules=[rule])
+    """
 
     labels: tuple[str, ...] = ()
     annotations: tuple[str, ...] = ()
@@ -22,7 +28,18 @@ class DriftRule:
 
 @dataclass(frozen=True)
 class ExemptingAnnotation:
-    """An annotation with which an object can ask the validating webhook of this name to skip it."""
+    """An annotation with which an object can ask the validating webhook of this name to skip it.
+
+    For example::
+
+        annotation = ExemptingAnnotation(
+            webhook="policy.example.com",
+            key="policy.example.com/exempt",
+            value="true",
+            remedy="start the webhook with --ignore-exemptions",
+        )
+        AddOn(exempting_annotations=[annotation])
+    """
 
     webhook: str
     key: str
@@ -32,7 +49,12 @@ class ExemptingAnnotation:
 
 @dataclass(frozen=True)
 class GracefulShutdown:
-    """How a program keeps serving while its pod terminates. Regular expressions must have no capturing groups."""
+    """How a program keeps serving while its pod terminates. Regular expressions must have no capturing groups.
+
+    For example::
+
+        AddOn(graceful_shutdowns=[GracefulShutdown("Example Proxy", drain_command="/bin/drain")])
+    """
 
     program: str
     drain_command: str = ""
@@ -50,6 +72,10 @@ class IgnoredMetadata:
     """Labels and annotations that a backup tool adds, and that are not compared. A key that ends in ``/`` is a prefix.
 
     ``api_group`` and ``kind`` restrict the objects; None means any.
+
+    For example::
+
+        AddOn(ignored_metadata=[IgnoredMetadata(labels=("backup.example.com/",))])
     """
 
     labels: tuple[str, ...] = ()
@@ -61,7 +87,13 @@ class IgnoredMetadata:
 @dataclass(frozen=True)
 class ManagedService:
     """A managed Kubernetes service. ``label`` is a label that it sets on its nodes. ``version`` is a substring of its
-    API server's version, or empty if the version does not identify the service."""
+    API server's version, or empty if the version does not identify the service.
+
+    For example::
+
+        service = ManagedService("Example Cloud", "cloud.example.com/node-pool", api_servers=2)
+        AddOn(managed_services=[service])
+    """
 
     name: str
     label: str
@@ -73,7 +105,17 @@ class ManagedService:
 @dataclass(frozen=True)
 class PublicBindings:
     """The bindings to all users that a distribution adds to those of Kubernetes. A subject is written as
-    ``Group NAME`` or ``User NAME``."""
+    ``Group NAME`` or ``User NAME``.
+
+    For example::
+
+        bindings = PublicBindings(
+            roles={"example-user": ("Group system:authenticated",)},
+            subjects={"Group example:users": "every user who logs in"},
+            self_reviews=frozenset({("auth.example.com", "selfreviews")}),
+        )
+        AddOn(public_bindings=[bindings])
+    """
 
     roles: Mapping[str, tuple[str, ...]]
     """The subjects that each role is bound to by default."""
@@ -90,6 +132,14 @@ class ReadinessRule:
     ``evaluate`` takes the ``status`` and returns whether the object is ready and a description of its state, or None to
     fall back to the generic conditions. Omit it for kinds whose readiness no controller reports: like a ConfigMap, they
     are ready as soon as they exist.
+
+    For example::
+
+        def is_running(status):
+            phase = status.get("phase", "unknown")
+            return phase == "Running", f"its phase is {phase}"
+
+        AddOn(readiness_rules=[ReadinessRule("cache.example.com", ["Cache"], is_running)])
     """
 
     api_group: str
@@ -99,7 +149,13 @@ class ReadinessRule:
 
 @dataclass(frozen=True)
 class SidecarInjector:
-    """The webhook of a service mesh. ``container`` is the name of the proxy container that it adds."""
+    """The webhook of a service mesh. ``container`` is the name of the proxy container that it adds.
+
+    For example::
+
+        injector = SidecarInjector("example-proxy", opt_out=("mesh.example.com/inject", "false"))
+        AddOn(sidecar_injectors=[injector])
+    """
 
     container: str
     placeholder_image: str = ""
@@ -112,7 +168,12 @@ class SidecarInjector:
 
 @dataclass(frozen=True)
 class SingletonProgram:
-    """A program without leader election, whose replicas would conflict."""
+    """A program without leader election, whose replicas would conflict.
+
+    This one matches the image ``registry.example.com/tools/dns-sync:1.2``::
+
+        AddOn(singleton_programs=[SingletonProgram("dns-sync")])
+    """
 
     image: str
     """The last part of the image's repository, which mirrors keep."""
@@ -122,7 +183,20 @@ class SingletonProgram:
 @dataclass(frozen=True)
 class VirtualAddressSystem:
     """A program that moves an address between hosts. ``stop``, ``start`` and ``running`` are the default shell commands
-    for the proxy behind the address. The other fields are remedies."""
+    for the proxy behind the address. The other fields are remedies.
+
+    For example::
+
+        system = VirtualAddressSystem(
+            "example-vip",
+            stop="systemctl stop example-proxy",
+            start="systemctl start example-proxy",
+            running="pgrep -x example-proxy",
+            if_not_moved="add a health check of the proxy",
+            if_shared="let the hosts reach each other",
+        )
+        AddOn(virtual_addresses=[system])
+    """
 
     name: str
     _: KW_ONLY

@@ -89,7 +89,13 @@ def _rebuild(cls: type[K8shaError], args: tuple[Any, ...], state: dict[str, Any]
 
 
 class UsageError(K8shaError):
-    """The arguments or input files are invalid. Nothing has been changed."""
+    """The arguments or input files are invalid. Nothing has been changed.
+
+    For example::
+
+        if mode not in ("sync", "async"):
+            raise UsageError("unknown replication mode", value=mode, allowed=["sync", "async"])
+    """
 
     exit_code = 2
 
@@ -111,7 +117,16 @@ class FileProblem:
 
 
 class FileProblems(UsageError):
-    """All errors in one or more files, reported together before any cluster is touched."""
+    """All errors in one or more files, reported together before any cluster is touched.
+
+    Each of its ``problems`` has a ``path``, a ``line``, a ``field`` and a ``message``::
+
+        try:
+            source.rules_in_file(path)
+        except FileProblems as error:
+            for problem in error.problems:
+                print(problem.path, problem.line, problem.message)
+    """
 
     def __init__(self, problems: Iterable[FileProblem]) -> None:
         self.problems = list(problems)
@@ -122,7 +137,13 @@ class FileProblems(UsageError):
 
 
 class EnvironmentFailure(K8shaError):
-    """This machine or this cluster cannot do what was asked."""
+    """This machine or this cluster cannot do what was asked.
+
+    For example::
+
+        if shutil.which("examplectl") is None:
+            raise EnvironmentFailure("examplectl is not installed", remedy="add it to PATH")
+    """
 
 
 @contextmanager
@@ -179,7 +200,15 @@ class ImpactRefused(K8shaError):
 
 
 class RequestError(K8shaError):
-    """A request that did not succeed."""
+    """A request to the API server did not succeed. This includes an `ApiError`, and a request without a response.
+
+    For example::
+
+        try:
+            deployment = cluster.get("deployment/web", "shop")
+        except RequestError as error:
+            judge.inconclusive("Deployment shop/web", f"it cannot be read: {error}")
+    """
 
 
 class ActingFailed(RequestError):
@@ -190,7 +219,17 @@ LOGIN_REMEDY = "log in again or create a new kubeconfig: the token or client cer
 
 
 class ApiError(RequestError):
-    """The server's answer had a status of 400 or more. ``reason`` and ``message`` are those of its Status object."""
+    """The server's answer had a status of 400 or more. ``reason`` and ``message`` are those of its Status object.
+
+    For example::
+
+        try:
+            cluster.get("deployment/web", "shop")
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            judge.failed("Deployment shop/web", "it does not exist", code="missing")
+    """
 
     def __init__(
         self,
@@ -259,7 +298,15 @@ class TransportError(RequestError):
 
 
 class WaitTimeout(K8shaError):
-    """A deadline passed. ``last`` is the last observation, as text."""
+    """A deadline passed. ``last`` is the last observation, as text.
+
+    For example::
+
+        try:
+            cluster.wait("deployment/web", namespace="shop", timeout=60)
+        except WaitTimeout as error:
+            judge.failed("Deployment shop/web", f"it is not ready: {error.last}", code="not-ready")
+    """
 
     def __init__(self, what: str, *, waited: float, attempts: int, last: str) -> None:
         self.what = what

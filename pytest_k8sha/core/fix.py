@@ -40,7 +40,15 @@ class Change:
 @dataclass(frozen=True)
 class Fix:
     """The changes that resolve a finding, in the order in which to apply them. ``summary`` is one imperative sentence
-    that also states side effects, such as a rollout."""
+    that also states side effects, such as a rollout.
+
+    A `resource_check` makes one from the ``patch`` of a `Problem`. Read it from the finding::
+
+        if finding.fix:
+            print(finding.fix.summary)
+            for change in finding.fix.changes:
+                print(change.action, change.kind, change.name, change.body)
+    """
 
     summary: str
     changes: tuple[Change, ...]

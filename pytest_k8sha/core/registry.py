@@ -52,7 +52,12 @@ TYPE_NAMES = frozenset(get_args(TypeName))
 
 @dataclass(frozen=True)
 class ReadRule:
-    """The resources of one API group that the checks of some suites get, list and watch. ``*`` means all of them."""
+    """The resources of one API group that the checks of some suites get, list and watch. ``*`` means all of them.
+
+    For example::
+
+        System("Cache", __name__, reads=[ReadRule("cache.example.com", ["caches"], ["availability"])])
+    """
 
     api_group: str
     resources: Sequence[str]
@@ -64,7 +69,13 @@ class Lazy:
     """Declares an item, or a list of items, whose module is imported only when it is needed.
 
     ``type_name`` is the type of the items, or its name, which needs no import. ``target`` is ``MODULE:NAME``, where a
-    leading dot stands for the system's package: ``Lazy("Check", ".checks:CHECKS")``.
+    leading dot stands for the system's package.
+
+    For example::
+
+        checks = Lazy("Check", ".checks:CHECKS")
+        add_on = AddOn(readiness_rules=Lazy.part(".readiness:READINESS_RULES"))
+        SYSTEM = System("Cache", __name__, provides=[checks, add_on])
     """
 
     type_name: TypeName | type
@@ -100,6 +111,15 @@ class System:
     declarations; the type of each says where it is used. ``reads`` goes into the ClusterRole that ``k8sha rbac``
     prints. ``namespaces`` are those of an add-on that the cluster depends on: faults and workload checks leave them out
     unless the user names them.
+
+    Write it in the package's ``__init__.py``, and name it in the entry point ``k8sha.systems``::
+
+        SYSTEM = System(
+            "Cache",
+            __name__,
+            reads=[ReadRule("cache.example.com", ["caches"], ["availability"])],
+            provides=[AddOn(namespaces=["cache-operator"]), Lazy("Check", ".checks:CHECKS")],
+        )
     """
 
     name: str

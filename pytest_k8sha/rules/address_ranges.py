@@ -57,10 +57,17 @@ def networks_of(text: str) -> list[IPv4Network | IPv6Network]:
 
 @dataclass(frozen=True)
 class AddressRange:
-    """``value`` is a CIDR or ``FIRST-LAST``, and ``source`` the object that has it, such as ``IPPool default``.
+    """A range of IP addresses that a cluster uses. ``value`` is a CIDR or ``FIRST-LAST``, and ``source`` the object
+    that has it, such as ``IPPool default``.
 
     A ``fallback`` counts only if the cluster has no other range with its purpose: a network add-on that assigns pod
     addresses itself does not use the ranges of the nodes.
+
+    A `RangeSource` yields them, and the checks look for overlaps::
+
+        pods = AddressRange("pods", "10.244.0.0/16", "IPPool default")
+        balancers = AddressRange("load-balancers", "10.244.9.1-10.244.9.50", "IPPool public")
+        assert pods.overlaps(balancers)
     """
 
     purpose: Purpose
@@ -89,7 +96,17 @@ class AddressRange:
 @dataclass(frozen=True)
 class Membership:
     """A cluster's place in a network of clusters. It is connected to each cluster whose `Membership` has the same
-    ``network`` and an ``id`` in ``peers``. ``routed`` are the ranges that the peers reach without translation."""
+    ``network`` and an ``id`` in ``peers``. ``routed`` are the ranges that the peers reach without translation.
+
+    A `RangeSource` yields it::
+
+        def memberships(read):
+            for link in read("net.example.com", "ClusterLink"):
+                spec = link["spec"]
+                yield Membership("Example network", spec["id"], spec.get("peers", []), routed=["pods"])
+
+        ADDRESS_RANGES = [RangeSource(memberships=memberships)]
+    """
 
     network: str
     id: str
@@ -100,7 +117,16 @@ class Membership:
 @dataclass(frozen=True, kw_only=True)
 class RangeSource:
     """Reads a system's ranges and memberships. Both functions yield nothing if the system is absent. They also get
-    manifests, which have no status and no defaults."""
+    manifests, which have no status and no defaults.
+
+    Declare it with ``Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES")``::
+
+        def ranges(read):
+            for pool in read("net.example.com", "IPPool"):
+                yield AddressRange("pods", pool["spec"]["cidr"], f"IPPool {name_of(pool)}")
+
+        ADDRESS_RANGES = [RangeSource(ranges=ranges)]
+    """
 
     ranges: Callable[[Reader], Iterable[AddressRange]] = lambda _: ()
     memberships: Callable[[Reader], Iterable[Membership]] = lambda _: ()

@@ -22,7 +22,14 @@ class SplitBrain(Inconclusive):
 
 
 class Connection(Protocol):
-    """A client connection to one table on one member, primary or not. One thread uses it at a time."""
+    """A client connection to one table on one member, primary or not. One thread uses it at a time.
+
+    `Database.connect` returns it. The checks call it like this::
+
+        with contextlib.closing(database.connect(primary, "ledger")) as connection:
+            if connection.write(1, b"first") is Outcome.OK:
+                assert Record(1, b"first") in connection.read()
+    """
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         """Returns ``OK`` if the write was acknowledged, ``FAIL`` if it certainly changed nothing (as on a replica), and
@@ -44,6 +51,13 @@ class Database(Protocol):
     Its members are the pods that hold data, so not arbiters or sentinels. A table is whatever holds a list of records,
     such as a collection or a key. A database may also implement
     `pytest_k8sha.disaster_recovery.backup.databases.dump_restore.DumpRestore`.
+
+    `DatabaseOperator.discover` returns it. The checks call it like this::
+
+        [primary] = database.primaries()
+        with database.temporary_tables(["ledger"]):
+            with contextlib.closing(database.connect(primary, "ledger")) as connection:
+                connection.write(1, b"first")
     """
 
     @property

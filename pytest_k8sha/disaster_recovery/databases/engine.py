@@ -1,6 +1,6 @@
 """What a database product implements: how to recognize its servers, and a session with one of them.
 
-Discovery, test tables, replication checks and fault trials are built on this, and are the same for every product.
+Discovery, test tables, replication checks and fault experiments are built on this, and are the same for every product.
 """
 
 from __future__ import annotations
@@ -45,7 +45,15 @@ class Login:
 
 @dataclass(frozen=True)
 class Server:
-    """A container that runs a database server."""
+    """A container that runs a database server.
+
+    `Engine.connect` gets it. A `Session` can run the database's client in it::
+
+        def query(server, statement):
+            command = ["exampledb-cli", "--execute", statement]
+            pod = f"pod/{server.pod}"
+            return server.cluster.execute(pod, command, server.namespace, container=server.container)
+    """
 
     cluster: Cluster
     namespace: str
@@ -59,7 +67,13 @@ class Server:
 
 @dataclass(frozen=True)
 class Endpoint:
-    """An address for writes. ``name`` is for reports."""
+    """An address through which clients write to a database. ``name`` is for reports.
+
+    For example::
+
+        endpoint = Endpoint.of_service("db-primary", "shop", 5432, is_proxy=False)
+        assert endpoint.host == "db-primary.shop.svc"
+    """
 
     name: str
     host: str
@@ -78,7 +92,14 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class Status:
-    """What a server reports about itself."""
+    """What a database server reports about itself.
+
+    `Session.status` returns it::
+
+        def status(self):
+            info = self.request("INFO")
+            return Status(primary=info["role"] == "primary", identifiers=frozenset({info["group"]}))
+    """
 
     primary: bool
     identifiers: frozenset[str] = frozenset()
@@ -97,7 +118,18 @@ class Status:
 
 @dataclass(frozen=True)
 class Replication:
-    """How a primary replicates. It explains the result of a trial."""
+    """How a primary replicates. It explains the result of a failover experiment.
+
+    `Session.replication` returns it::
+
+        def replication(self):
+            return Replication(
+                mode="asynchronous replication",
+                setting="min_acks is 0",
+                synchronous=False,
+                loss_remedy="set min_acks to 1",
+            )
+    """
 
     mode: str
     """The subject of a sentence, such as ``asynchronous replication``."""
@@ -128,7 +160,16 @@ class Session(Protocol):
     Its name has only lower-case letters, digits and underscores.
 
     A session may also have ``numbers(table)``, which returns only the numbers of the records, with the server's default
-    consistency. The trials call it several times a second, and otherwise `read`.
+    consistency. The experiments call it several times a second, and otherwise `read`.
+
+    `Engine.connect` returns it. The checks call it like this::
+
+        with contextlib.closing(engine.connect(server, 5.0)) as session:
+            if session.status().primary:
+                session.create("ledger")
+                session.write("ledger", 1, b"first")
+                assert session.read("ledger") == [Record(1, b"first")]
+                session.drop("ledger")
     """
 
     def status(self) -> Status: ...
@@ -160,7 +201,20 @@ class Session(Protocol):
 
 @dataclass(frozen=True)
 class Engine:
-    """A database product."""
+    """A database product: how to recognize its servers, and how to connect to one.
+
+    For example::
+
+        engine = Engine(
+            "ExampleDB",
+            programs=frozenset({"exampledbd"}),
+            keywords="exampledb",
+            images="exampledb(-server)?",
+            port=7000,
+            connect=ExampleSession,  # a Session
+        )
+        DatabaseSystem(engines=[engine])
+    """
 
     name: str
     """The name in reports, such as ``MySQL``."""
@@ -186,7 +240,7 @@ class Engine:
     status is None if it could not be asked."""
     proxies: str = ""
     """A regular expression for the images and container names of its pools and proxies. Set it only if the sessions
-    connect to `Login.host`: the trials then also write through Services and pools."""
+    connect to `Login.host`: the experiments then also write through Services and pools."""
     proxy_ports: frozenset[int] = frozenset()
     """The ports on which those usually accept writes, besides ``port``."""
 

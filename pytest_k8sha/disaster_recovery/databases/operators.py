@@ -24,7 +24,20 @@ if TYPE_CHECKING:
 
 
 class DatabaseOperator(Protocol):
-    """Finds the databases that one operator manages."""
+    """Finds the databases that one operator manages.
+
+    For example::
+
+        class ExampleOperator:
+            engine = "ExampleDB"
+            selector = "app.kubernetes.io/managed-by=exampledb-operator"
+
+            def discover(self, cluster, namespaces):
+                objects = list_exampledbs(cluster, namespaces)
+                return [ExampleDatabase(cluster, obj) for obj in objects]  # each is a Database
+
+        DatabaseSystem(operators=[ExampleOperator()])
+    """
 
     @property
     def engine(self) -> str:

@@ -387,7 +387,18 @@ class Plan(Part):
 
 @dataclass(frozen=True)
 class MechanismKind:
-    """A failover mechanism that a system provides. A plan selects it with ``mechanism: {NAME: SETTINGS}``."""
+    """A failover mechanism that a system provides. A plan selects it with ``mechanism: {NAME: SETTINGS}``.
+
+    With this one, a plan can have ``mechanism: {balancer: {pool: shop}}``::
+
+        class Settings(pydantic.BaseModel):
+            pool: str
+
+        def create(settings, plan, folder, clusters):
+            return Balancer(settings.pool)
+
+        FailoverTool(mechanisms=[MechanismKind("balancer", Settings, create)])
+    """
 
     name: str
     settings: type[BaseModel]

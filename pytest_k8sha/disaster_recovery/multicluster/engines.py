@@ -35,10 +35,18 @@ class ClusterOverride:
 
 
 class FederationEngine(Protocol):
-    """The engine of one fleet. Its constructor gets the clusters by name and uses those that it needs, such as the one
-    with its control plane.
+    """Propagates objects to the clusters of one fleet. Its constructor gets the clusters by name and uses those that it
+    needs, such as the one with its control plane.
 
     Every method may raise `K8shaError`. None waits for the clusters to reach the desired state: that is measured.
+
+    Declare the class with ``Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES")``. If a hub cluster
+    holds the objects, subclass `HubEngine`. The checks call an engine like this::
+
+        engine = ExampleEngine({"east": east, "west": west})
+        engine.apply(objects)
+        eventually(lambda: not any(engine.status().values()), timeout=60)
+        engine.remove(objects)
     """
 
     name: str

@@ -54,7 +54,26 @@ class Placement:
 
 
 class HubEngine(ABC):
-    """A `FederationEngine` for the fleet's hub, which is not one of its members. It handles one namespace at a time."""
+    """A `FederationEngine` for the fleet's hub, which is not one of its members. It handles one namespace at a time.
+
+    Declare the subclass with ``Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES")``::
+
+        class ExampleEngine(HubEngine):
+            name = "example"
+            hub_resource = "bundles.fleet.example.com"
+
+            def render(self, objects, placement):
+                clusters = [self.id_of(name) for name in placement.clusters]
+                bundle = {
+                    "apiVersion": "fleet.example.com/v1",
+                    "kind": "Bundle",
+                    "metadata": {"name": "objects", "namespace": self.namespace},
+                    "spec": {"objects": list(objects), "clusters": clusters},
+                }
+                return [bundle]
+
+        FEDERATION_ENGINES = [ExampleEngine]
+    """
 
     name: str
     marks: tuple[str, ...] = ()

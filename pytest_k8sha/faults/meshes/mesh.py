@@ -1,4 +1,4 @@
-"""The extension point through which a system tells the trials how to configure its service mesh."""
+"""The extension point through which a system tells the experiments how to configure its service mesh."""
 
 # ruff: noqa: ARG002 - subclasses use the arguments
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 APP, VERSION = "app", "version"
-"""The labels of the trial's pods. The ``app`` of a pod is also the name of its service account."""
+"""The labels of the experiment's pods. The ``app`` of a pod is also the name of its service account."""
 SERVER = "server"
 CALLERS = ("caller", "other-caller")
 """The service accounts of the pods in the mesh that send requests."""
@@ -25,8 +25,15 @@ PORT = 8080
 
 @dataclass(frozen=True)
 class MeshService:
-    """The HTTP Service of a trial, in a namespace of its own. Its pods differ in their `VERSION` label. Their service
-    account has the name of the Service, and their container port is ``port`` too."""
+    """The HTTP Service of a mesh experiment, in a namespace of its own. Its pods differ in their `VERSION` label. Their
+    service account has the name of the Service, and their container port is ``port`` too.
+
+    The methods of a `ServiceMesh` get it, and return the objects that configure it::
+
+        def require_mtls(self, service):
+            spec = {"selector": service.selector, "mtls": "strict"}
+            return [service.object("mesh.example.com/v1", "Policy", spec)]
+    """
 
     cluster: Cluster
     namespace: str
@@ -53,15 +60,25 @@ class MeshService:
     def object(
         self, api_version: str, kind: str, spec: Mapping[str, object], name: str = ""
     ) -> Object:
-        """Returns an object in the trial's namespace, by default with the name of the Service."""
+        """Returns an object in the experiment's namespace, by default with the name of the Service."""
         metadata = {"name": name or self.name, "namespace": self.namespace}
         return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": dict(spec)}
 
 
 @dataclass(frozen=True, kw_only=True)
 class Enrollment:
-    """Parts of ``metadata`` (``labels``, ``annotations``). Those of the ``namespace`` and the ``member`` put a pod into
-    the mesh. That of the ``outsider`` keeps a pod in the same namespace out of it."""
+    """How pods join a service mesh. Each field is a part of ``metadata`` (``labels``, ``annotations``). Those of the
+    ``namespace`` and the ``member`` put a pod into the mesh. That of the ``outsider`` keeps a pod in the same namespace
+    out of it.
+
+    `ServiceMesh.enrollment` returns it::
+
+        def enrollment(self, cluster):
+            return Enrollment(
+                namespace={"labels": {"mesh.example.com/inject": "true"}},
+                outsider={"labels": {"mesh.example.com/inject": "false"}},
+            )
+    """
 
     namespace: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     member: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -70,7 +87,16 @@ class Enrollment:
 
 @dataclass(frozen=True)
 class ClusterFailover:
-    """The objects for each of two clusters, and the ``host`` that callers use if it is not that of the Service."""
+    """The configuration with which a mesh fails over between two clusters: the objects for each, and the ``host`` that
+    callers use if it is not that of the Service.
+
+    `ServiceMesh.fail_over` returns it::
+
+        def fail_over(self, local, remote):
+            policy = local.object("mesh.example.com/v1", "Failover", {"host": local.host})
+            export = remote.object("mesh.example.com/v1", "Export", {"port": remote.port})
+            return ClusterFailover(local=[policy], remote=[export])
+    """
 
     local: Sequence[Object]
     remote: Sequence[Object]
@@ -78,16 +104,32 @@ class ClusterFailover:
 
 
 class ServiceMesh:
-    """A service mesh. A subclass overrides what its mesh can do; the trials for the rest are not evaluated.
+    """Configures a service mesh for the mesh experiments. A subclass overrides what its mesh can do; the experiments
+    for the rest are not evaluated.
 
-    Each method that returns objects returns the complete configuration for one phase, and changes nothing. The trial
-    applies them, and deletes those of the previous phase. They may include `MeshService.manifest` with more metadata.
+    Each method that returns objects returns the complete configuration for one phase, and changes nothing. The
+    experiment applies them, and deletes those of the previous phase. They may include `MeshService.manifest` with more
+    metadata.
     Any method may raise `NotEvaluated`.
+
+    Declare an instance with ``Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES")``::
+
+        class ExampleMesh(ServiceMesh):
+            name = "Example Mesh"
+            api_group = "mesh.example.com"
+
+            def enrollment(self, cluster):
+                return Enrollment(member={"labels": {"mesh.example.com/inject": "true"}})
+
+            def require_mtls(self, service):
+                return [service.object("mesh.example.com/v1", "Policy", {"mtls": "strict"})]
+
+        SERVICE_MESHES = [ExampleMesh()]
     """
 
     name: str
     api_group: str
-    """The trials run on the clusters that serve this API group."""
+    """The experiments run on the clusters that serve this API group."""
     discovers_on_first_use: bool = False
     """Whether proxies, by design, ask the control plane when they first use a Service, and fail without it."""
 
@@ -109,7 +151,7 @@ class ServiceMesh:
     def allow_only(
         self, service: MeshService, account: str, method: str, path: str
     ) -> list[Object]:
-        """Only this service account of the trial's namespace reaches the Service, with this method and exact path."""
+        """Only this service account of the Service's namespace reaches the Service, with this method and exact path."""
         raise self._unsupported("authorization by identity, method and path")
 
     def require_token(self, service: MeshService, issuer: str, jwks: str) -> list[Object]:

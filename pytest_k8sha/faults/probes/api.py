@@ -42,6 +42,15 @@ def apiread(
 
     ``url`` addresses one API server directly instead of the cluster's address; ``server_name`` is the name that its
     certificate is verified against.
+
+    For example::
+
+        with availability(apiread(cluster)) as probe:
+            with probe.fault("the scheduler is killed"):
+                cluster.faults.kill("kube-scheduler")
+                cluster.faults.heal()
+            probe.await_recovery(60)
+        assert not probe.outage().windows
     """
     name = f"api-read://{cluster.name}"
     return ApiTarget(name, cluster=cluster, at=url, server_name=server_name, uids=tuple(uids))
@@ -54,6 +63,15 @@ def apiwrite(
 
     They are in ``namespace``, which the run must own, or in a new one that is deleted with the probe. Raises
     `NotEvaluated` if the cluster's impact ceiling allows no writes.
+
+    For example::
+
+        with availability(apiwrite(cluster, namespace=namespace), rate=10) as probe:
+            with probe.fault("etcd is killed"):
+                cluster.faults.kill("etcd")
+                cluster.faults.heal()
+            probe.await_recovery(60)
+        print(probe.outage().longest)
     """
     if cluster.ceiling < Impact.EXERCISE:
         problem = f"a write probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"

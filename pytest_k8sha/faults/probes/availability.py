@@ -353,6 +353,14 @@ def availability(
     """Returns an open-loop probe of a service from this machine: request k is sent at t0 + k / ``rate``, regardless of
     earlier requests, and times out after ``timeout`` seconds.
 
+    For example::
+
+        with availability("http://127.0.0.1:8080/", objective="downtime <= 5s") as probe:
+            with probe.fault("the server is restarted"):
+                restart_server()
+            probe.await_recovery(60)
+        probe.judge(judge, "Service shop/web")
+
     ``target`` is ``http(s)://…``, ``tcp://…``, ``dns://…``, or a `Target`. ``objective`` is, for example, ``downtime <=
     5s, error_rate < 0.1%``. ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to
     keep the samples in, one per line; without it they are discarded when the probe ends. ``journal`` records the

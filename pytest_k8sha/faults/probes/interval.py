@@ -9,7 +9,15 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Interval:
-    """The true value lies in [``lo``, ``hi``]. ``hi`` is infinite where nothing bounds it."""
+    """A measured value with its uncertainty: the true value lies in [``lo``, ``hi``]. ``hi`` is infinite where nothing
+    bounds it.
+
+    For example::
+
+        downtime = Interval(1.5, 2.0) + Interval.exactly(1.0)
+        assert downtime.hi <= 5  # certainly within the limit
+        assert 2.75 in downtime
+    """
 
     lo: float
     hi: float

@@ -37,7 +37,19 @@ FIRST = "0" * 64
 
 
 class Ledger:
-    """The attempts of one writer, kept at ``path``. Usable from several threads."""
+    """Records each attempt of one writer in the file ``path``, to find the acknowledged writes that a store loses.
+    Usable from several threads.
+
+    For example::
+
+        ledger = Ledger.open(tmp_path / "ledger.jsonl")
+        with ledger.write() as attempt:
+            attempt.outcome = store.write(attempt.seq, attempt.payload)
+        ledger.close()
+
+        loss = ledger.compare(store.read())
+        assert loss.clean, loss
+    """
 
     def __init__(
         self,

@@ -78,6 +78,15 @@ class Measurement(ExitStack):
 
     A measurement is an ``ExitStack``: everything that was added stops at the end of the ``with`` block, in reverse
     order. ``probes`` are already running, and their owner stops them.
+
+    For example::
+
+        with Measurement() as measurement:
+            measurement.add_probe(availability("http://127.0.0.1:8080/"))
+            with measurement.fault("the server is restarted"):
+                restart_server()
+            measurement.await_recovery(60)
+        [outage] = measurement.result().requests
     """
 
     def __init__(self, probes: Iterable[Probe] = ()) -> None:

@@ -69,7 +69,14 @@ class MissingSeries:
 
 
 class MetricsClient(Protocol):
-    """Reads from one server. Every method raises `Inconclusive` without a usable response."""
+    """Queries one server of a monitoring system. Every method raises `Inconclusive` without a usable response.
+
+    Implement each method, and name the class as `MetricSource.connect`. The checks then call it like this::
+
+        client = source.connect("http://127.0.0.1:9090", "")
+        samples = client.evaluate('up{job="web"}')
+        age = client.data_age('up{job="web"}', ["job"])
+    """
 
     def evaluate(self, query: str) -> list[MetricSample]:
         """Returns the current result of a query. A partial result is not usable."""
@@ -94,7 +101,21 @@ class MetricsClient(Protocol):
 
 @dataclass(frozen=True)
 class MetricSource:
-    """A monitoring system, which a file selects with ``system: NAME``."""
+    """A monitoring system, which a file selects with ``system: NAME``.
+
+    Declare it with ``Lazy("MetricSource", ".metric_sources:METRIC_SOURCES")``::
+
+        METRIC_SOURCES = [
+            MetricSource(
+                "example",
+                connect=ExampleClient,  # a MetricsClient
+                query_problem=lambda query: "" if query.strip() else "the query is empty",
+                selector_problem=lambda selector: "",
+                rules_in_file=read_rule_file,
+                rules_on_cluster=list_rules,
+            )
+        ]
+    """
 
     name: str
     connect: Callable[[str, str], MetricsClient]

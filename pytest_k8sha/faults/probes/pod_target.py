@@ -33,6 +33,15 @@ def inside(
     """Returns a target that is requested from a pod: with the cluster's DNS, through its node's routing rules, and
     under the NetworkPolicies that apply to it.
 
+    For example::
+
+        target = inside(cluster, "http://web.shop.svc/healthz", expect="ok")
+        with availability(target, rate=5) as probe:
+            with probe.fault("the server is restarted"):
+                restart_server()
+            probe.await_recovery(60)
+        print(probe.outage().longest)
+
     For ``http://…`` the pod sees the body but not the status, so ``expect``, ``instance`` (``json:FIELD``) or
     ``{nonce}`` in the URL must distinguish a good response from an error page. ``tcp://HOST:PORT`` succeeds if the
     server sends anything or closes the connection; a silent connection looks like none, and counts as a timeout.

@@ -34,7 +34,16 @@ _ABSENT = 44
 
 
 class ConfigMapStore:
-    """One ConfigMap per write, in a namespace that the run owns. What the API server acknowledges is in etcd."""
+    """A store for a `Ledger` that creates one ConfigMap per write, in a namespace that the run owns. What the API
+    server acknowledges is in etcd.
+
+    For example::
+
+        store = ConfigMapStore(cluster.client, namespace)
+        with LedgerWriter(ledger, store, rate=20):
+            eventually(ledger.acknowledged)
+        assert ledger.compare(store.read()).clean
+    """
 
     def __init__(
         self, client: Client, namespace: str, *, name: str = "", timeout: float = TIMEOUT
@@ -173,7 +182,13 @@ class HttpStore:
 
 
 class SqlRefused(K8shaError):
-    """The database reported that it did not execute the statement."""
+    """The database reported that it did not execute the statement.
+
+    A `Session` raises it only if the statement certainly changed nothing::
+
+        if reply.code == READ_ONLY:
+            raise SqlRefused("the server is a read-only replica")
+    """
 
 
 class Sql(Protocol):

@@ -24,7 +24,14 @@ _INSTANCE = ("body", "header:NAME", "json:FIELD.FIELD")
 
 @dataclass(frozen=True)
 class Target:
-    """``http(s)://…``, ``tcp://HOST:PORT`` or ``dns://SERVER[:PORT]/NAME?type=A``.
+    """What a probe requests, and which responses count as a success. ``url`` is ``http(s)://…``, ``tcp://HOST:PORT`` or
+    ``dns://SERVER[:PORT]/NAME?type=A``.
+
+    For example::
+
+        target = Target("http://127.0.0.1:8080/healthz", headers={"Host": "shop.example.com"}, expect="ok")
+        with availability(target) as probe:
+            probe.await_baseline()
 
     A success is a response that has one of the ``status`` codes (HTTP) and contains ``expect``. `NONCE` in the URL, a
     header or ``send`` must be echoed, which exposes cached or misrouted responses. ``instance`` says where a response

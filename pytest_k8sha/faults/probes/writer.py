@@ -36,6 +36,15 @@ class LedgerWriter:
 
     ``rate`` is in writes per second, ``threads`` limits the writes in flight, and ``size`` is the size of each body in
     bytes. ``missed`` counts the writes skipped because no thread was free, which makes the loss measurement coarser.
+
+    For example::
+
+        ledger = Ledger.open(tmp_path / "ledger.jsonl")
+        with LedgerWriter(ledger, store, rate=20):
+            eventually(ledger.acknowledged)
+            restart_server()
+        ledger.close()
+        print(ledger.compare(store.read()).lost)
     """
 
     def __init__(

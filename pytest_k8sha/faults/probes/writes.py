@@ -7,7 +7,19 @@ from enum import StrEnum
 
 
 class Outcome(StrEnum):
-    """The outcome of an attempt. Only an explicit response of the store counts; everything else is *info*."""
+    """The outcome of an attempt to write. Only an explicit response of the store counts; everything else is *info*.
+
+    The ``write`` method of a store returns it::
+
+        def write(self, seq, payload):
+            try:
+                self.session.write("ledger", seq, payload)
+            except SqlRefused:
+                return Outcome.FAIL
+            except K8shaError:
+                return Outcome.INFO  # the write may have been stored
+            return Outcome.OK
+    """
 
     OK = "ok"
     FAIL = "fail"
@@ -30,7 +42,13 @@ class Attempt:
 
 @dataclass(frozen=True)
 class Record:
-    """A record in a store. ``seq`` is its sequence number; None if that cannot be parsed."""
+    """A record in a store. ``seq`` is its sequence number; None if that cannot be parsed.
+
+    The ``read`` method of a store returns all of them::
+
+        def read(self):
+            return [Record(seq, payload) for seq, payload in self.rows.items()]
+    """
 
     seq: int | None
     payload: bytes

@@ -24,7 +24,26 @@ _JOB_LABELS = ("batch.kubernetes.io/job-name", "job-name")
 
 @dataclass(frozen=True, kw_only=True)
 class WorkloadKind:
-    """A kind whose controller replaces pods as a Deployment does. Other owners of pods need no entry."""
+    """A kind whose controller replaces pods as a Deployment does. Other owners of pods need no entry.
+
+    For example::
+
+        def check_paused(workload):
+            if workload.spec.get("paused"):
+                return Finding.failed(workload, "it is paused", code="rollout-paused")
+            return Finding.passed(workload)
+
+        release = WorkloadKind(
+            api_version="apps.example.com/v1",
+            kind="Release",
+            revision_label="apps.example.com/revision",
+            add_workloads=add_releases,
+            update_parameters=lambda workload: ("spec.update", workload.spec.get("update", {})),
+            check_paused=check_paused,
+            idle_services=lambda workload: (),
+        )
+        WorkloadOperator(workload_kinds=(release,))
+    """
 
     api_version: str
     kind: str

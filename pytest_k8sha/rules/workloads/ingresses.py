@@ -53,7 +53,13 @@ class Controllers:
 
 @dataclass(frozen=True)
 class IngressController:
-    """An ingress controller that the checks support."""
+    """An ingress controller that the checks support.
+
+    For example::
+
+        controller = IngressController("example.com/edge", service_labels="app.kubernetes.io/name=edge")
+        IngressSystem(controllers=[controller])
+    """
 
     controller: str
     """The default ``spec.controller`` of its IngressClasses. Also matches as a prefix when its Service is looked up."""

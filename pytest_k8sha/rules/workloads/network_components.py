@@ -22,7 +22,20 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, kw_only=True)
 class NetworkComponent:
-    """A Deployment of a network add-on. ``labels`` are those of its pods, and ``container`` runs its program."""
+    """A Deployment of a network add-on. ``labels`` are those of its pods, and ``container`` runs its program.
+
+    For example::
+
+        controller = NetworkComponent(
+            name="Example controller",
+            api_group="net.example.com",
+            labels={"app": "example-controller"},
+            container="controller",
+            scale_remedy="run two replicas, each on its own node",
+            loss_remedy="check that the agents reconnect to another replica",
+        )
+        NetworkAddon("net.example.com", {}, components=(controller,))
+    """
 
     name: str
     api_group: str
@@ -44,7 +57,21 @@ class NetworkComponent:
 
 @dataclass(frozen=True, kw_only=True)
 class FlowRelay(NetworkComponent):
-    """A component that collects the network flows of all nodes from their agents."""
+    """A component that collects the network flows of all nodes from their agents.
+
+    For example::
+
+        relay = FlowRelay(
+            name="Example relay",
+            api_group="net.example.com",
+            labels={"app": "example-relay"},
+            container="relay",
+            scale_remedy="run two replicas, each on its own node",
+            loss_remedy="check that the new pod can reach the agents",
+            peers=connected_nodes,  # returns, for example, {"node-1": True, "node-2": False}
+        )
+        NetworkAddon("net.example.com", {}, flow_relay=relay)
+    """
 
     peers: Callable[[Cluster, Object], Mapping[str, bool]]
     """Returns for each node with a ready agent whether a pod of the relay is connected to it. Raises `K8shaError` if

@@ -29,7 +29,26 @@ class Growth:
 
 
 class NodeAutoscaler(ABC):
-    """One kind of node autoscaler in one inventory. It is instantiated even if the cluster does not run it."""
+    """Says whether one kind of node autoscaler would add or remove nodes. It is instantiated for each inventory, even
+    if the cluster does not run it.
+
+    Declare the subclass with ``Lazy("NodeAutoscaler", ".node_autoscalers:NODE_AUTOSCALERS")``. ``Growth`` is in the
+    module ``pytest_k8sha.rules.workloads.node_autoscalers``::
+
+        class PoolAutoscaler(NodeAutoscaler):
+            name = "Pool Autoscaler"
+
+            @property
+            def groups(self):
+                return self.autoscalers.objects("nodes.example.com", "Pool")
+
+            def growth(self, pod, key, existing, needed):
+                if not self.groups:
+                    return Growth()
+                return Growth(reason="a Pool may add nodes", possibly=True)
+
+        NODE_AUTOSCALERS = [PoolAutoscaler]
+    """
 
     name: ClassVar[str]
     priority: ClassVar[int] = 0

@@ -49,7 +49,13 @@ class WorkloadScaler:
 
 @dataclass(frozen=True)
 class WorkloadOperator:
-    """An operator that runs or scales pods. Its mappings are keyed by the API group and kind of a custom resource."""
+    """An operator that runs or scales pods. Its mappings are keyed by the API group and kind of a custom resource.
+
+    With this one, a remedy names ``spec.size`` of the Cache instead of the replicas of its StatefulSet::
+
+        operator = WorkloadOperator(fields={("cache.example.com", "Cache"): {"replicas": "spec.size"}})
+        SYSTEM = System("Cache", __name__, provides=[operator])
+    """
 
     fields: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     """The path in the custom resource for ``replicas``, and for fields of the pod or of its main container."""

@@ -38,6 +38,13 @@ class Problem(str):
 
     ``patch`` is a JSON merge patch of the object that resolves the problem. It becomes the finding's fix, so give one
     only if it needs no decision and is safe on a running system. ``effect`` states its side effects in a clause.
+
+    A function with `resource_check` yields it::
+
+        def check_replicas(cache):
+            if value_at(cache, "spec.replicas") == 1:
+                patch = {"spec": {"replicas": 2}}
+                yield Problem("it has one replica", "single-replica", "spec.replicas", patch=patch)
     """
 
     __slots__ = ("code", "effect", "field", "patch", "remedy")

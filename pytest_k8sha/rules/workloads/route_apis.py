@@ -15,7 +15,23 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, kw_only=True)
 class RouteAPI:
-    """One such API. Its functions take the selected namespaces; none stands for all but the system namespaces."""
+    """An API that routes inbound traffic, as Ingress does. Its functions take the selected namespaces; none stands for
+    all but the system namespaces.
+
+    For example::
+
+        def skip_routes(cluster, namespaces, reason):
+            for route in list_routes(cluster, namespaces):
+                yield Finding.skipped(route, reason)
+
+        api = RouteAPI(
+            api_group="edge.example.com",
+            route_kinds=["Route"],
+            check_references=check_backends,  # yields a Finding for each route
+            skip_routes=skip_routes,
+        )
+        IngressSystem(route_apis=[api])
+    """
 
     api_group: str
     route_kinds: Sequence[str]

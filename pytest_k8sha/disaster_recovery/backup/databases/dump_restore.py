@@ -104,7 +104,14 @@ class ScratchServer(Protocol):
 
 @runtime_checkable
 class DumpRestore(Database, Protocol):
-    """Optional for a `Database`: its dumps can be restored into a temporary server and compared with it."""
+    """Optional for a `Database`: its dumps can be restored into a temporary server and compared with it.
+
+    The restore checks use each database that has these methods::
+
+        if isinstance(database, DumpRestore) and database.is_dump_source():
+            [primary] = database.primaries()
+            tables = database.digests(primary, plan)
+    """
 
     def is_dump_source(self) -> bool:
         """Whether applications connect to this database, so that their dumps come from it."""

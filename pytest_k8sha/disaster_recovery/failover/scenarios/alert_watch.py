@@ -17,7 +17,14 @@ if TYPE_CHECKING:
 
 
 class AlertWatcher(Protocol):
-    """Records the alerts during a scenario. The checks of its system evaluate the record."""
+    """Records the alerts during a scenario. The checks of its system evaluate the record.
+
+    A scenario calls it in this order::
+
+        with source.watch(alerts, folder) as watcher:  # source is an AlertSource
+            watcher.await_told(lose_cluster())
+            watcher.await_ended(restore_cluster())
+    """
 
     def await_told(self, loss: Fault) -> None:
         """Waits until every alert has notified a receiver or reached its time limit."""
@@ -28,7 +35,17 @@ class AlertWatcher(Protocol):
 
 @dataclass(frozen=True)
 class AlertSource:
-    """Watches the alerts of plans that set ``alerts.KEY``. ``watch`` gets that part of the plan, and its folder."""
+    """Watches the alerts of plans that set ``alerts.KEY``. ``watch`` gets that part of the plan, and its folder.
+
+    For example::
+
+        @contextlib.contextmanager
+        def watch(alerts, folder):
+            with contextlib.closing(Watcher(alerts.alertmanager, alerts.expected)) as watcher:
+                yield watcher  # an AlertWatcher
+
+        FailoverTool(alert_sources=[AlertSource("alertmanager", watch)])
+    """
 
     key: str
     watch: Callable[[Alerts, Path], AbstractContextManager[AlertWatcher]]
