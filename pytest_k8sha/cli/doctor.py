@@ -357,14 +357,15 @@ def _providers(registry: Registry) -> Iterator[Item]:
 
     for name in registry.names:
         provider = registry.get(name)
-        for need in provider.prerequisites() if isinstance(provider, SupportsPrerequisites) else ():
-            yield Item(
-                name,
-                need.what,
-                GOOD if need.ok else WARNING,
-                need.detail,
-                "" if need.ok else need.remedy,
-            )
+        if isinstance(provider, SupportsPrerequisites):
+            for need in provider.prerequisites():
+                yield Item(
+                    name,
+                    need.what,
+                    GOOD if need.ok else WARNING,
+                    need.detail,
+                    "" if need.ok else need.remedy,
+                )
 
 
 def _extras() -> Iterator[Item]:

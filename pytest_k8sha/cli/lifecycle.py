@@ -38,8 +38,9 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
         spec = options.read_fleet(cluster, fleet, provisioner.registry)
         states = _kept(provisioner, spec, progress)
 
-    for warning in _ignored_keys(spec, states) if cluster or fleet else ():
-        console.note(warning)
+    if cluster or fleet:
+        for warning in _ignored_keys(spec, states):
+            console.note(warning)
 
     files = [state.kubeconfig for state in states.values() if state.kubeconfig]
     line = commands.command("export KUBECONFIG={}", os.pathsep.join(files))

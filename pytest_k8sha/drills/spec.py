@@ -23,8 +23,18 @@ from pytest_k8sha.faults.chaos.spec import Seconds, Spec
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
 KINDS = (
-    *("experiment", "apply", "wait", "query", "snapshot", "restore", "switch"),
-    *("workflow", "verify", "command", "manual", "notify"),
+    "experiment",
+    "apply",
+    "wait",
+    "query",
+    "snapshot",
+    "restore",
+    "switch",
+    "workflow",
+    "verify",
+    "command",
+    "manual",
+    "notify",
 )
 STEP_LISTS = ("setup", "steady_state", "steps", "parallel", "during", "rollback")
 

@@ -33,8 +33,9 @@ def pytest_runtest_protocol(
         ends_suite = nextitem.path.parent != item.path.parent
         # Reading the attribute would create the fleet.
         fleet = vars(item.config.stash[KEY]).get("fleet", {})
-        for cluster in fleet.values() if ends_suite else ():
-            cluster.snapshot.release()
+        if ends_suite:
+            for cluster in fleet.values():
+                cluster.snapshot.release()
 
         gc.collect(2 if ends_suite else 1)
         # glibc keeps freed buffers, such as of pages.

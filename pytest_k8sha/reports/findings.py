@@ -332,8 +332,11 @@ def _narrowed(
     before: dict[tuple[str, str, str], dict[narrowing.Claim, Offender]] = {}
     now: dict[tuple[str, str, str], list[narrowing.Claim]] = {}
     for old in earlier:
-        for claim in narrowing.claims(*old.claim) if old.check in checks else ():
-            before.setdefault((old.check, old.cluster, narrowing.holder(claim)), {})[claim] = old
+        if old.check in checks:
+            for claim in narrowing.claims(*old.claim):
+                before.setdefault((old.check, old.cluster, narrowing.holder(claim)), {})[claim] = (
+                    old
+                )
 
     for new in current:
         if new.check in checks:

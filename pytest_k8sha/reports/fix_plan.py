@@ -122,8 +122,9 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
                     f"step {conflict} changes {_name(change)} too: apply it, then run the checks again"
                 )
 
-        for change in () if warnings else step.changes:
-            earlier.setdefault(_key(problem, change), []).append((change, step.number))
+        if not warnings:
+            for change in step.changes:
+                earlier.setdefault(_key(problem, change), []).append((change, step.number))
         result.steps.append(step)
     return result
 
@@ -224,10 +225,11 @@ def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
         if can_be_printed(command):
             yield f"# {command}" if warnings else command
 
-    for change in () if warnings else step.changes:
-        if change.is_workload_patch and "template" in change.body.get("spec", {}):
-            wait = f"{step.target.rollout('status', change)} --timeout={ROLLOUT_TIMEOUT}"
-            yield f"{wait} || {_abort(_undo(step, change))}" if exits else wait
+    if not warnings:
+        for change in step.changes:
+            if change.is_workload_patch and "template" in change.body.get("spec", {}):
+                wait = f"{step.target.rollout('status', change)} --timeout={ROLLOUT_TIMEOUT}"
+                yield f"{wait} || {_abort(_undo(step, change))}" if exits else wait
 
 
 def _undo(step: Step, change: Change) -> str:

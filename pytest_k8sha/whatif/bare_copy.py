@@ -57,7 +57,8 @@ _SCHEDULING = (
 _MUTATING = "mutatingadmissionpolicies.admissionregistration.k8s.io"
 _ABSENT = (
     *(_MUTATING, "resourcequotas", "services", "deviceclasses.resource.k8s.io"),
-    *("csistoragecapacities.storage.k8s.io", "volumeattachments.storage.k8s.io"),
+    "csistoragecapacities.storage.k8s.io",
+    "volumeattachments.storage.k8s.io",
 )
 """Admission or the scheduler would read them in a used copy."""
 _NO_EVENTS = "runtime-config=/v1/events=false,events.k8s.io/v1=false"

@@ -119,11 +119,12 @@ class Compactor:
         self._repeated: dict[str | bytes, Any] = {}
 
     def __call__(self, page: Objects) -> None:
-        for item in () if self._keep_fields else page:
-            if self._has_pods and controller(item):
-                item["metadata"].pop("managedFields", None)
-            for entry in item["metadata"].get("managedFields") or ():
-                entry.pop("fieldsV1", None)
+        if not self._keep_fields:
+            for item in page:
+                if self._has_pods and controller(item):
+                    item["metadata"].pop("managedFields", None)
+                for entry in item["metadata"].get("managedFields") or ():
+                    entry.pop("fieldsV1", None)
 
         if len(page) >= 100:
             for item in page:

@@ -90,17 +90,21 @@ a monitoring system."""
 
 EMPTY = frozenset(
     {
-        *(
-            "labels",
-            "annotations",
-            "matchLabels",
-            "nodeSelector",
-            "data",
-            "binaryData",
-            "parameters",
-        ),
-        *("limits", "requests"),
-        *("conditions", "metadata", "resources", "securityContext", "strategy", "updateStrategy"),
+        "labels",
+        "annotations",
+        "matchLabels",
+        "nodeSelector",
+        "data",
+        "binaryData",
+        "parameters",
+        "limits",
+        "requests",
+        "conditions",
+        "metadata",
+        "resources",
+        "securityContext",
+        "strategy",
+        "updateStrategy",
     }
 )
 """Fields where an empty mapping equals a missing one: servers drop those of the first two lines, and write the others

@@ -183,9 +183,10 @@ def _validation_errors(bia: Bia, *, outside: bool) -> Iterator[tuple[tuple[Any, 
                 message = f"there is no service {other!r}, and no critical resource of this name"
                 yield ("services", position, "dependencies", index), message
 
-    for name in bia.recovery_strategies if isinstance(bia.recovery_strategies, dict) else ():
-        if name not in names:
-            yield ("recovery_strategies", name), f"there is no service {name!r}"
+    if isinstance(bia.recovery_strategies, dict):
+        for name in bia.recovery_strategies:
+            if name not in names:
+                yield ("recovery_strategies", name), f"there is no service {name!r}"
 
     for position, resource in enumerate(bia.critical_resources):
         for index, name in enumerate(resource.services):

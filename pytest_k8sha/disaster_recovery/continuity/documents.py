@@ -119,8 +119,9 @@ def values(text: str, path: Path | str, problems: list[FileProblem]) -> list[Any
 def _check_limits(path: Path, text: str) -> None:
     """The limit on aliases applies to the whole file, but its documents are parsed one by one."""
     try:
-        for _ in yaml_io.events(text) if "*" in text else ():
-            pass
+        if "*" in text:
+            for _ in yaml_io.events(text):
+                pass
     except yaml_io.YamlLimitExceeded as error:
         raise LimitExceeded(path, error.message, error.line) from None
     except yaml_io.InvalidYaml:
@@ -165,8 +166,9 @@ def _parts(text: str) -> Iterator[tuple[int, str]]:
 def _scalars(node: Node | None) -> Iterator[tuple[str, Node]]:
     """Yields the keys and values in the ``data`` of a ConfigMap, or of each ConfigMap in a list."""
     entries = _own_entries(node)
-    for item in entries["items"].members if "items" in entries else ():
-        yield from _scalars(item)
+    if "items" in entries:
+        for item in entries["items"].members:
+            yield from _scalars(item)
 
     for key, value in _own_entries(entries.get("data")).items():
         if not isinstance(value.value, dict | list):

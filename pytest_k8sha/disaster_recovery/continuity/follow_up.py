@@ -56,8 +56,9 @@ def update(
     with _locked(paths[-1]):
         tracker = _Tracker(paths)
         for drill in history.drills:
-            for finding in drill.end.findings if drill.intact else ():
-                tracker.open(drill, finding)
+            if drill.intact:
+                for finding in drill.end.findings:
+                    tracker.open(drill, finding)
 
         while any(
             tracker.close(entry, history) for entry in filter(selected, tracker.files.improvements)

@@ -180,6 +180,7 @@ class PrimaryReader(_Client):
                     table: read_numbers(self._session, self._primary, table)
                     for table in self._tables()
                 }
-                for table in reads if self._session.status().primary else ():
-                    self.reads.setdefault(table, []).append(reads[table])
+                if self._session.status().primary:
+                    for table in reads:
+                        self.reads.setdefault(table, []).append(reads[table])
         return 2 * INTERVAL

@@ -451,10 +451,11 @@ def load(path: Path, clusters: Iterable[str] | None = None) -> Plan:
         for name, member in plan.members.items():
             for part in ("workload", "path", "answers"):
                 loss: Loss | None = getattr(member, part)
-                for action_name, action in (
-                    (("lose", loss.lose), ("restore", loss.restore)) if loss else ()
-                ):
-                    yield from _program(action, ("members", name, part, action_name), path.parent)
+                if loss:
+                    for action_name, action in (("lose", loss.lose), ("restore", loss.restore)):
+                        yield from _program(
+                            action, ("members", name, part, action_name), path.parent
+                        )
 
     return typed(
         path,

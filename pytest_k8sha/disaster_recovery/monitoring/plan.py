@@ -149,12 +149,14 @@ def _problems(plan: MonitoringPlan, folder: Path, fleet: Collection[str]) -> Ite
                 f"it has the same value as {other}, so their data cannot be distinguished",
             )
 
-        for key, action in (
-            (("lose", cluster.loss.lose), ("restore", cluster.loss.restore)) if cluster.loss else ()
-        ):
-            program = folder.absolute() / action[0] if "/" in action[0] else action[0]
-            if not is_call(action) and not shutil.which(program):
-                yield ("clusters", name, "loss", key), f"there is no executable program {action[0]}"
+        if cluster.loss:
+            for key, action in (("lose", cluster.loss.lose), ("restore", cluster.loss.restore)):
+                program = folder.absolute() / action[0] if "/" in action[0] else action[0]
+                if not is_call(action) and not shutil.which(program):
+                    yield (
+                        ("clusters", name, "loss", key),
+                        f"there is no executable program {action[0]}",
+                    )
 
     for field, server in servers.items():
         try:

@@ -55,8 +55,15 @@ containers are omitted, because their order matters."""
 
 UNORDERED = frozenset(
     {
-        *("verbs", "resources", "apiGroups", "resourceNames", "nonResourceURLs", "accessModes"),
-        *("finalizers", "loadBalancerSourceRanges", "tolerations"),
+        "verbs",
+        "resources",
+        "apiGroups",
+        "resourceNames",
+        "nonResourceURLs",
+        "accessModes",
+        "finalizers",
+        "loadBalancerSourceRanges",
+        "tolerations",
     }
 )
 """Other lists whose order does not matter."""

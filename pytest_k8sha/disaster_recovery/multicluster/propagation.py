@@ -337,6 +337,9 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
 def without_marks(obj: Object, marks: tuple[str, ...]) -> Object:
     """Returns a copy without the labels and annotations that the engine adds."""
     meta = dict(obj["metadata"])
-    for part in ("labels", "annotations") if marks else ():
-        meta[part] = {k: v for k, v in (meta.get(part) or {}).items() if not k.startswith(marks)}
+    if marks:
+        for part in ("labels", "annotations"):
+            meta[part] = {
+                k: v for k, v in (meta.get(part) or {}).items() if not k.startswith(marks)
+            }
     return {**obj, "metadata": meta}

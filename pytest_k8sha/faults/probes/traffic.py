@@ -220,14 +220,15 @@ def fitting(objective_text: str, rate: float, timeout: float) -> tuple[str | Non
     other clause a message with the rate or timeout that it needs."""
     kept = []
     unmeasurable = []
-    for clause in Objective.parse(objective_text).clauses if objective_text else ():
-        try:
-            Objective((clause,)).fit(rate, timeout)
-        except UsageError as error:
-            unmeasurable.append(
-                f"{clause.text} was not evaluated: {error.problem}; remedy: {error.remedy}"
-            )
-        else:
-            kept.append(clause.text)
+    if objective_text:
+        for clause in Objective.parse(objective_text).clauses:
+            try:
+                Objective((clause,)).fit(rate, timeout)
+            except UsageError as error:
+                unmeasurable.append(
+                    f"{clause.text} was not evaluated: {error.problem}; remedy: {error.remedy}"
+                )
+            else:
+                kept.append(clause.text)
 
     return ", ".join(kept) or None, unmeasurable

@@ -313,16 +313,17 @@ class _Assessment:
         }
 
     def _log(self) -> Iterator[_Json]:
-        for step in self.drill.steps.values() if self.drill else ():
-            if step.started:
-                yield {
-                    "uuid": self._uuid("log", step.id),
-                    "title": _markup(step.name),
-                    "description": _markup(step.summary),
-                    "start": step.started.isoformat(),
-                    "props": _props({"verdict": step.verdict, "seconds": step.duration}),
-                    "related-tasks": [{"task-uuid": self._uuid("task", step.id)}],
-                }
+        if self.drill:
+            for step in self.drill.steps.values():
+                if step.started:
+                    yield {
+                        "uuid": self._uuid("log", step.id),
+                        "title": _markup(step.name),
+                        "description": _markup(step.summary),
+                        "start": step.started.isoformat(),
+                        "props": _props({"verdict": step.verdict, "seconds": step.duration}),
+                        "related-tasks": [{"task-uuid": self._uuid("task", step.id)}],
+                    }
 
     def _risks(self) -> Iterator[_Json]:
         for number, finding in enumerate(self.drill.end.findings if self.drill else ()):

@@ -220,37 +220,39 @@ class _Repository:
         above = [real_path(near), *real_path(near).parents]
         tops = [top for top in above if os.path.lexists(top / ".git")][:1]
         tops = tops or [top for top in reversed(above) if any(map(top.is_relative_to, self.tops))]
-        for top in tops if path is not None else ():
-            folder = joined(top, f"./{path}")
-            if os.path.isdir(folder) and real_path(folder).is_relative_to(top):  # noqa: PTH112 - never raises
-                return joined(near, os.path.relpath(folder, real_path(near)))
+        if path is not None:
+            for top in tops:
+                folder = joined(top, f"./{path}")
+                if os.path.isdir(folder) and real_path(folder).is_relative_to(top):  # noqa: PTH112 - never raises
+                    return joined(near, os.path.relpath(folder, real_path(near)))
         return None
 
 
 def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, str], Release]]:
-    for kind in RELEASE_KINDS if _CUSTOM_GROUP.search(f"\n{rendering.text}") else ():
-        for obj in rendering.objects(kind.kind):
-            if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
-                name = ""
-                release = Release()
-                # No schema has validated it.
-                with suppress(AttributeError, LookupError, TypeError, ValueError):
-                    obj["metadata"].setdefault("namespace", rendering.release.namespace)
-                    name = str(obj["metadata"]["name"])
-                    release = (
-                        kind.release(obj, group.objects)
-                        if isinstance(kind, LocalReleaseKind)
-                        else release
-                    )
+    if _CUSTOM_GROUP.search(f"\n{rendering.text}"):
+        for kind in RELEASE_KINDS:
+            for obj in rendering.objects(kind.kind):
+                if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
+                    name = ""
+                    release = Release()
+                    # No schema has validated it.
+                    with suppress(AttributeError, LookupError, TypeError, ValueError):
+                        obj["metadata"].setdefault("namespace", rendering.release.namespace)
+                        name = str(obj["metadata"]["name"])
+                        release = (
+                            kind.release(obj, group.objects)
+                            if isinstance(kind, LocalReleaseKind)
+                            else release
+                        )
 
-                if (
-                    release.variables is None
-                    and rendering.release.variables is not None
-                    and release.values
-                ):
-                    # Its values may have unresolved variables.
-                    release = replace(release, variables={})
-                yield (kind.kind, name), release
+                    if (
+                        release.variables is None
+                        and rendering.release.variables is not None
+                        and release.values
+                    ):
+                        # Its values may have unresolved variables.
+                        release = replace(release, variables={})
+                    yield (kind.kind, name), release
 
 
 def _package(folder: Path, release: Release) -> tuple[Package, Release]:

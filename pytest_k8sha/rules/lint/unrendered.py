@@ -302,9 +302,10 @@ def dependencies_in(*texts: str) -> dict[str, str]:
     repositories = {}
     for text in texts:
         declared = mapping_in(text).get("dependencies")
-        for entry in declared if isinstance(declared, list) else ():
-            if isinstance(entry, dict) and entry.get("name"):
-                repositories[str(entry["name"])] = str(entry.get("repository") or "")
+        if isinstance(declared, list):
+            for entry in declared:
+                if isinstance(entry, dict) and entry.get("name"):
+                    repositories[str(entry["name"])] = str(entry.get("repository") or "")
     return repositories
 
 

@@ -129,13 +129,14 @@ def _with_lines(file: Path) -> Iterator[tuple[Object, int]]:
 
 
 def _shape_errors(obj: Object) -> Iterator[tuple[str, str]]:
-    for field in ("spec", "data", "binaryData") if group_of(obj) in BUILT_IN_GROUPS else ():
-        if not isinstance(obj.get(field), dict | None):
-            yield field, "a mapping is expected"
-        elif obj["kind"] == "ConfigMap" and not all(
-            isinstance(v, str | None) for v in (obj.get(field) or {}).values()
-        ):
-            yield field, "a mapping of strings is expected; put numbers and booleans in quotes"
+    if group_of(obj) in BUILT_IN_GROUPS:
+        for field in ("spec", "data", "binaryData"):
+            if not isinstance(obj.get(field), dict | None):
+                yield field, "a mapping is expected"
+            elif obj["kind"] == "ConfigMap" and not all(
+                isinstance(v, str | None) for v in (obj.get(field) or {}).values()
+            ):
+                yield field, "a mapping of strings is expected; put numbers and booleans in quotes"
 
     for field, value in obj["metadata"].items():
         if field in {"name", "namespace"} and value not in (None, ""):

@@ -162,15 +162,16 @@ def _evaluate(
         return
 
     effect, breaks = _effect(selector, lost, nodes)
-    for key in sorted(lost) if effect else ():
-        text = f"{selector.path} {effect} the node label {key}: {losses[key].reason}"
-        if breaks and losses[key].certain:
-            code = f"lost-node-label:{key}:{selector.path}"
-            yield Finding.failed(
-                obj, text, remedy=_remedy(obj, key), field=selector.path, code=code
-            )
-        else:
-            yield Finding.inconclusive(obj, text)
+    if effect:
+        for key in sorted(lost):
+            text = f"{selector.path} {effect} the node label {key}: {losses[key].reason}"
+            if breaks and losses[key].certain:
+                code = f"lost-node-label:{key}:{selector.path}"
+                yield Finding.failed(
+                    obj, text, remedy=_remedy(obj, key), field=selector.path, code=code
+                )
+            else:
+                yield Finding.inconclusive(obj, text)
 
 
 def _effect(

@@ -64,17 +64,16 @@ _SECRET_REFERENCE = re.compile(r".*[sS]ecret(Name|-name|-namespace|ProviderClass
 _PUBLIC_VALUE = re.compile(r"[\w .,:/*+-]{0,253}(@sha256:\w+)?")
 _PROSE = frozenset({"description", "example", "externalDocs", "title", "deprecationWarning"})
 _CONSTRAINTS = (
-    *(
-        "enum",
-        "pattern",
-        "format",
-        "minLength",
-        "maxLength",
-        "minimum",
-        "exclusiveMinimum",
-        "maximum",
-    ),
-    *("exclusiveMaximum", "x-kubernetes-validations"),
+    "enum",
+    "pattern",
+    "format",
+    "minLength",
+    "maxLength",
+    "minimum",
+    "exclusiveMinimum",
+    "maximum",
+    "exclusiveMaximum",
+    "x-kubernetes-validations",
 )
 _MANAGER = ("manager", "operation", "apiVersion", "time", "subresource", "fieldsType")
 

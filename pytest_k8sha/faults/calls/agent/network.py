@@ -147,20 +147,21 @@ class Network:
     def shut_down(self, connections: list[OpenConnection]) -> None:
         """To its client, each connection looks like an idle one that the server has closed."""
         names = {f"socket:[{connection.inode}]" for connection in connections}
-        for folder in self._members() if names else ():
-            for link in folder.glob("fd/*"):
-                with suppress(FileNotFoundError, ProcessLookupError):
-                    name = str(link.readlink())
-                    if name in names:
-                        with os.fdopen(os.pidfd_open(int(folder.name)), "rb") as process:
-                            copy = _checked(
-                                _LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0)
-                            )
+        if names:
+            for folder in self._members():
+                for link in folder.glob("fd/*"):
+                    with suppress(FileNotFoundError, ProcessLookupError):
+                        name = str(link.readlink())
+                        if name in names:
+                            with os.fdopen(os.pidfd_open(int(folder.name)), "rb") as process:
+                                copy = _checked(
+                                    _LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0)
+                                )
 
-                        # already closed.
-                        with socket.socket(fileno=copy) as connection, suppress(OSError):
-                            connection.shutdown(socket.SHUT_RDWR)
-                        names.remove(name)
+                            # already closed.
+                            with socket.socket(fileno=copy) as connection, suppress(OSError):
+                                connection.shutdown(socket.SHUT_RDWR)
+                            names.remove(name)
 
     def _members(self) -> list[Path]:
         return [

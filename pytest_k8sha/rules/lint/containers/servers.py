@@ -42,8 +42,9 @@ def servers(container: Container) -> Iterator[Finding]:
         for rule in (_bypassed_entrypoint, _unread_files, _data_off_volume, _separate_servers):
             yield from rule(container, server)
 
-    for image_rule in image.rules if (image := image_of(container)) else ():
-        yield from image_rule(container)
+    if image := image_of(container):
+        for image_rule in image.rules:
+            yield from image_rule(container)
 
 
 def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Finding]:

@@ -181,14 +181,15 @@ def _object(report: Report, node: Node, shape: Shape) -> None:
         elif id(below) not in report.explained:
             report.add(EMPTY, below, "it has no value, so it has no effect", key=True)
 
-    for name in sorted(shape.required) if shape.required else ():
-        child = node.value.get(name)
-        if (child is None or child.value is None) and (id(node), name) not in report.excused:
-            choices = shape.fields[name].allowed if name in shape.fields else ()
-            allowed = f": one of {', '.join(choices)}" if choices else ""
-            report.add(
-                MISSING, node, f"{name!r} is missing", key=True, remedy=f"write {name}{allowed}"
-            )
+    if shape.required:
+        for name in sorted(shape.required):
+            child = node.value.get(name)
+            if (child is None or child.value is None) and (id(node), name) not in report.excused:
+                choices = shape.fields[name].allowed if name in shape.fields else ()
+                allowed = f": one of {', '.join(choices)}" if choices else ""
+                report.add(
+                    MISSING, node, f"{name!r} is missing", key=True, remedy=f"write {name}{allowed}"
+                )
 
 
 def _unknown(

@@ -54,8 +54,13 @@ _STANDARD = {
     *_OF_PODS,
     *_OF_CLAIMS,
     *(f"{part}ephemeral-storage" for part in ("", "requests.", "limits.")),
-    *("configmaps", "replicationcontrollers", "resourcequotas", "secrets"),
-    *("services", "services.loadbalancers", "services.nodeports"),
+    "configmaps",
+    "replicationcontrollers",
+    "resourcequotas",
+    "secrets",
+    "services",
+    "services.loadbalancers",
+    "services.nodeports",
 }
 _HUGE_PAGES = ("hugepages-", "requests.hugepages-")
 _POD_SCOPES = (

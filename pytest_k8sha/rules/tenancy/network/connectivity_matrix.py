@@ -378,8 +378,11 @@ class Table:
                 continue
             enforced = self.agrees(cell)
             responsible = enforcing_nodes(cell, self.promises[cell])
-            for node in responsible if not enforced or len(responsible) == 1 else ():
-                counts.setdefault(node, Counter())["enforced" if enforced else "not enforced"] += 1
+            if not enforced or len(responsible) == 1:
+                for node in responsible:
+                    counts.setdefault(node, Counter())[
+                        "enforced" if enforced else "not enforced"
+                    ] += 1
         return counts
 
 

@@ -133,11 +133,12 @@ def _baseline_container(container: Object, minor: int) -> Iterator[_Requirement]
     yield "no hostPort", any(port.get("hostPort") for port in container.get("ports") or ())
     for capability in value_at(container, "securityContext.capabilities.add") or ():
         yield f"no capability {capability}", capability not in _CAPABILITIES
-    for handler in _HANDLERS if minor >= 34 else ():
-        yield (
-            f"no host in {handler}",
-            any(value_at(container, f"{handler}.{a}.host") for a in ("httpGet", "tcpSocket")),
-        )
+    if minor >= 34:
+        for handler in _HANDLERS:
+            yield (
+                f"no host in {handler}",
+                any(value_at(container, f"{handler}.{a}.host") for a in ("httpGet", "tcpSocket")),
+            )
 
 
 def _restricted_container(container: Object, spec: Object, minor: int) -> Iterator[_Requirement]:
