@@ -75,7 +75,7 @@ class Validation:
     structure: list[LintFinding] = field(default_factory=list)
     """Findings about the kind, and about missing, unknown or mistyped fields."""
     values: list[LintFinding] = field(default_factory=list)
-    """Findings that never keep a rule from reading the object, such as a number that is out of range."""
+    """Findings such as a number that is out of range. The rules still read the object, unless it is a ResourceQuota."""
     is_patch: bool = False
     """Whether violated constraints were left out, because the object may be completed by another."""
 
