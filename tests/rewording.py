@@ -39,6 +39,9 @@ def reworded(record: RecordFile) -> RecordFile:
             reword(finding, "seen", "rule", "remedy", "cause")
             if finding.get("name"):
                 reword(finding, "subject")
+        for row in result.get("tables", {}).get("whatif scenarios", ()):
+            if row.get("subject"):
+                reword(row, "summary")
     return record
 
 

@@ -33,3 +33,8 @@ class ReasonCode(StrEnum):
         if error is None and any(finding.verdict is verdict for finding in findings):
             return cls.FINDINGS
         return cls.OTHER
+
+
+def skip_code(error: BaseException) -> str:
+    """Returns the code for a subject that is skipped because of an error. Empty unless a requirement is unknown."""
+    return str(ReasonCode.REQUIREMENT_UNKNOWN) if isinstance(error, RequirementUnknown) else ""

@@ -50,7 +50,7 @@ def record_measurements(context: Context, *, complete: bool) -> None:
                 if 0 < later.start - fault.start < recovery.lo
             ]
             text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
-            recorder.event("service back", text, at=fault.start + recovery.hi)
+            recorder.event("service back", text, fault=fault.name, at=fault.start + recovery.hi)
 
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)

@@ -81,9 +81,17 @@ class Recorder:
             self.result.add(entry, clock.wall())
             self.append(entry.line_kind, drill_record.line_data(self.result.id, entry))
 
-    def event(self, kind: EventKind, text: str, *, step: str = "", at: float | None = None) -> None:
+    def event(
+        self,
+        kind: EventKind,
+        text: str,
+        *,
+        step: str = "",
+        fault: str = "",
+        at: float | None = None,
+    ) -> None:
         """Records an event. ``at`` is on the monotonic clock, and defaults to now."""
-        self.write(Event(kind=kind, time=self.wall(at), text=text, step=step))
+        self.write(Event(kind=kind, time=self.wall(at), text=text, step=step, fault=fault))
         self.say(f"{kind}: {text}")
 
     def wall(self, at: float | None = None) -> datetime:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.addresses import join_host_port
-from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.workflow_engines import WorkflowStatus, select
@@ -136,7 +135,8 @@ def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
 
     missing = cluster.capabilities.missing(["nodes:real"])
     if missing:
-        raise NotEvaluated(f"the receiver of the workflow's notification {missing[0]}")
+        error_type = cluster.capabilities.error_type(["nodes:real"])
+        raise error_type(f"the receiver of the workflow's notification {missing[0]}")
 
     pod = probe_pods.pod_of(
         nonce("receiver"), {}, None, escape_pods.ensure_image(cluster), (probe_pods.CONTROL,)

@@ -171,7 +171,7 @@ class Workloads:
 
     def _read_listing(self, listing: Result) -> None:
         for ref, finding in with_objects(listing.findings):
-            if legacy_findings.is_scaled_to_zero(finding):
+            if finding.code == "scaled-to-zero" or legacy_findings.is_scaled_to_zero(finding):
                 self.stopped.add(str(ref))
             if ref.kind != "Pod":
                 self.running.add(str(ref))

@@ -11,6 +11,7 @@ from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.reports.summary import worst
+from pytest_k8sha.reports.whatif.rows import tables_for_output
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
@@ -239,7 +240,7 @@ def _result(result: Result) -> dict[str, Any]:
         "subjects": result.subjects,
         "measures": {measure.name: _measure(measure) for measure in result.measures},
         "diagnostics": result.diagnostics,
-        "tables": result.tables,
+        "tables": tables_for_output(result),
         "timelines": result.timelines,
         "history": history,
         "unfinished": result.unfinished,

@@ -1,7 +1,7 @@
 """Reads from the text of a finding what its fields do not say. No other module parses a finding's messages.
 
 Findings of earlier releases have no object, and neither do those of users' checks that pass a string as the subject.
-Results of earlier releases have no ``reason_code``.
+In earlier releases, a result has no ``reason_code``, a scenario no ``subject``, and the event of a drill no ``fault``.
 
 Releases before cause codes identified a finding by the text of its subject and its cause. `legacy_findings.toml` holds
 those texts, so the mapping onto today's codes and names does not depend on the current wording.
@@ -21,6 +21,7 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.reason_code import ReasonCode
 
 TABLE = Path(__file__).with_suffix(".toml")
 _WORDS = re.compile(r"[^\s,;:+()\[\]'\"]+")
@@ -57,6 +58,7 @@ _DESTINATION = re.compile(r"→ ((?:tenant |namespace )?\S+)")
 _ANY_NAMESPACE = re.compile(r"and \d+ more|cluster-wide|cluster scope|several namespaces")
 _IN_PATTERN = re.compile(r"[\w.]+ ([^\s/]+)/[^\s,:]+")
 _IN_SENTENCE = re.compile(r"\b[A-Z][\w.]* [a-z0-9-]+/[a-z0-9.-]*[a-z0-9]")
+_WORST_OF = re.compile(r" \(worst of \d+ scenarios\)$")
 _ZONE = re.compile(r"\b(?:of|in) zone \S")
 
 # --- objects ----------------------------------------------------------------------------------------------------------
@@ -138,13 +140,13 @@ def objects_in(sentence: str) -> list[str]:
 
 
 def is_scaled_to_zero(finding: Finding) -> bool:
-    """Whether a workload was skipped because it has no replicas."""
-    return finding.code == "scaled-to-zero" or "scaled to 0" in finding.seen
+    """Whether a finding without a code says that its workload has no replicas."""
+    return not finding.code and "scaled to 0" in finding.seen
 
 
 def is_about_zone(finding: Finding) -> bool:
-    """Whether a finding of the experiment that stops a zone or a node is about a zone."""
-    return finding.code == "single-zone" or _ZONE.search(finding.seen) is not None
+    """Whether a finding of the experiment that stops a zone or a node names a zone."""
+    return _ZONE.search(finding.seen) is not None
 
 
 def meets(condition: str, message: str) -> bool:
@@ -155,9 +157,24 @@ def meets(condition: str, message: str) -> bool:
 # --- the reasons of results -------------------------------------------------------------------------------------------
 
 
-def names_unknown_requirement(reason: str) -> bool:
-    """Whether a reason says that a requirement of the check could not be read."""
-    return "it is unknown whether this cluster has it" in reason
+def has_unknown_requirement(check: str, reason: str, code: ReasonCode | None) -> bool:
+    """Whether the reason of an earlier release or of a user's test says that a requirement could not be read.
+
+    A user's test can pass on a text of `Capabilities.missing`, which has no code.
+    """
+    if "it is unknown whether this cluster has it" not in reason:
+        return False
+    if code is None:
+        return True
+
+    from pytest_k8sha.rules.check_index import bundled_checks
+
+    return check not in bundled_checks()
+
+
+def without_cluster(reason: str, cluster: str) -> str:
+    """Returns the reason of a result without the name of its cluster at the start, for display."""
+    return reason.removeprefix(f"cluster {cluster}: ")
 
 
 def is_refused_folder(reason: str) -> bool:
@@ -172,6 +189,25 @@ def has_reason_from_findings(reason: str, findings: Iterable[Finding]) -> bool:
 
     inconclusive = [finding for finding in findings if finding.verdict is Verdict.INCONCLUSIVE]
     return bool(inconclusive) and reason.startswith(f"{inconclusive[0].subject}: ")
+
+
+# --- drills and rehearsals --------------------------------------------------------------------------------------------
+
+
+def fault_before(recovery: str) -> str:
+    """Returns the step that began an outage, from a text such as ``3 s after STEP, and after LATER STEP``."""
+    return recovery.partition(" s after ")[2].partition(", and after ")[0]
+
+
+def topic_of(sentence: str) -> str:
+    """Returns the first namespaced object of a sentence, or else the sentence without its numbers."""
+    objects = objects_in(sentence)
+    return objects[0] if objects else re.sub(r"\d+", "", sentence)
+
+
+def without_scenario_count(statement: str) -> str:
+    """Returns what a finding says about its worst scenario, in the words of that scenario's summary."""
+    return _WORST_OF.sub("", statement)
 
 
 # --- namespaces and tenants -------------------------------------------------------------------------------------------

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.labels import plural
@@ -14,9 +13,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
 
 _FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) (?:resource|path) "([^"]+)"')
-"""The message of the API server for a 403."""
-_SENSITIVE = re.compile(r"(?<= may not )(impersonate \w+|(get|list|watch) secrets)$")
-"""The permissions that the role for a first look omits on purpose."""
+"""The message of the API server for a 403. Its Status has no fields for the user and the verb."""
 
 
 def open_question(result: Result) -> str:
@@ -32,40 +29,56 @@ def open_question(result: Result) -> str:
     return result.unfinished or next(open_subjects, "some subjects could not be checked")
 
 
+class _Permission(NamedTuple):
+    user: str
+    verb: str
+    resource: str
+
+    def __str__(self) -> str:
+        return f"{self.user} may not {self.verb} {self.resource}"
+
+    @property
+    def sensitive_action(self) -> str:
+        """What it allows, if the role for a first look omits it on purpose. Empty otherwise."""
+        if self.verb == "impersonate" and self.resource.isalnum():
+            return "impersonate users"
+        if self.verb in {"get", "list", "watch"} and self.resource == "secrets":
+            return "read Secrets"
+        return ""
+
+
+def _missing_permission(result: Result) -> _Permission | None:
+    match = _FORBIDDEN.search(open_question(result)) if is_open(result) else None
+    return _Permission(*match.groups()) if match else None
+
+
 def missing_right(result: Result) -> str:
     """Returns ``USER may not VERB RESOURCE`` if that is why a result is incomplete."""
-    match = _FORBIDDEN.search(open_question(result)) if is_open(result) else None
-    if not match:
-        return ""
-    return f"{match[1]} may not {match[2]} {match[3]}"
+    permission = _missing_permission(result)
+    return str(permission) if permission else ""
 
 
 def lines(model: ReportModel) -> list[str]:
     """Returns a line for each permission, starting with the one that blocks the most checks."""
     missing = []
     for result in model.results:
-        right = missing_right(result)
-        if right:
-            missing.append((right, result.name))
+        permission = _missing_permission(result)
+        if permission:
+            missing.append((permission, result.name))
     if not missing:
         return []
 
     # The permissions that are omitted on purpose share one line for each user.
-    sensitive = _describe_sensitive(right for right, _ in missing)
+    actions = {permission.sensitive_action for permission, _ in missing} - {""}
+    sensitive = " or ".join(sorted(actions))
     checks: dict[str, set[str]] = {}
-    for right, name in missing:
-        checks.setdefault(_SENSITIVE.sub(sensitive, right), set()).add(name)
+    for permission, name in missing:
+        right = str(permission)
+        if permission.sensitive_action:
+            right = f"{permission.user} may not {sensitive}"
+        checks.setdefault(right, set()).add(name)
 
     text = ["missing permissions (`k8sha rbac` prints the role):"]
     for right in sorted(checks, key=lambda right: (-len(checks[right]), right)):
         text.append(f"  {right}: {plural(len(checks[right]), 'check')}")
     return text
-
-
-def _describe_sensitive(rights: Iterable[str]) -> str:
-    kinds = set()
-    for right in rights:
-        match = _SENSITIVE.search(right)
-        if match:
-            kinds.add("read Secrets" if match[2] else "impersonate users")
-    return " or ".join(sorted(kinds))

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
-from pytest_k8sha.reports import copies, missing_rights, skipped
+from pytest_k8sha.reports import copies, legacy_findings, missing_rights, skipped
 from pytest_k8sha.reports.labels import (
     first_seen,
     headline,
@@ -128,7 +128,7 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
     """Groups results by reason, most frequent first. Reasons that differ only in their cluster prefix are merged."""
     groups: dict[tuple[bool, str], list[Result]] = {}
     for result in results:
-        reason = result.reason.removeprefix(f"cluster {result.cluster}: ")
+        reason = legacy_findings.without_cluster(result.reason, result.cluster)
         names_cluster = reason != result.reason
         key = names_cluster, reason or "no reason was recorded"
         groups.setdefault(key, []).append(result)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.model import WORST_FIRST
+from pytest_k8sha.reports.whatif.rows import tables_for_output
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
@@ -115,7 +116,7 @@ def drawn(results: Iterable[Result]) -> list[Shown]:
     )
     budget = _Budget(BUDGET, GRID_CELLS)
     return [
-        Shown(r, [_draw(name, rows, budget) for name, rows in r.tables.items()])
+        Shown(r, [_draw(name, rows, budget) for name, rows in tables_for_output(r).items()])
         for r in with_tables
     ]
 

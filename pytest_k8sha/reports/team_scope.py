@@ -109,7 +109,8 @@ class Scope:
                 return Relation.OWN
             return Relation.OTHER
 
-        # It has no owner. A message that names only other teams is withheld too, whatever the related objects are.
+        # It has no owner. Its message is scanned for names only to keep those of other teams out of the report: one
+        # that names only other teams is withheld, whatever the related objects are.
         # A connection is a finding of its destination.
         destinations = legacy_findings.destinations(finding)
         in_text = (
@@ -318,7 +319,11 @@ class Scope:
         return None
 
     def _involves(self, finding: Finding, suite: str) -> bool:
-        """Whether another team's finding, such as access across tenants, may affect the selection."""
+        """Whether another team's finding, such as access across tenants, may affect the selection.
+
+        The message counts too, and can only prevent a pass. Some findings name namespaces that are not among their
+        related objects, such as the sources of the connections of TEN-NET-015.
+        """
         if finding.verdict is not Verdict.FAILED:
             return False
         everywhere = suite == "tenancy" and (
@@ -372,12 +377,13 @@ class Scope:
             return relation is Relation.OWN or (relation is Relation.SHARED and not recovers)
 
         def scenario(row: dict[str, Any]) -> dict[str, Any]:
+            # The summary is scanned only to keep the names of other teams out of the report.
             summary = str(row.get("summary"))
-            if self.mask(summary) == summary and hidden_subjects.isdisjoint(
-                legacy_findings.objects_in(summary)
-            ):
+            objects = [str(row.get("subject")), *legacy_findings.objects_in(summary)]
+            if self.mask(summary) == summary and hidden_subjects.isdisjoint(objects):
                 return row
-            return row | {"summary": "", "verdict": str(Verdict.NOT_EVALUATED)}
+            withheld = {"summary": "", "verdict": str(Verdict.NOT_EVALUATED)}
+            return whatif.without_subject(row) | withheld
 
         tables = {whatif.SCENARIOS: list(map(scenario, result.tables.get(whatif.SCENARIOS, ())))}
         for name, key in ((whatif.EFFECTS, "reason"), (whatif.CHANGES, "effect")):

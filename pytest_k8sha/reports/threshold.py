@@ -126,12 +126,21 @@ def is_open(result: Result) -> bool:
     if result.verdict is Verdict.FAILED:
         return bool(result.unfinished or result.subjects.get(Verdict.INCONCLUSIVE))
     if result.verdict is Verdict.NOT_EVALUATED:  # a revoked permission must not silence a check
-        if result.reason_code is ReasonCode.REQUIREMENT_UNKNOWN:
-            return True
-        # The text can only add a failure: for an earlier release, or a check that passes on the reason as a string.
-        return legacy_findings.names_unknown_requirement(result.reason)
+        return _has_unknown_requirement(result)
 
     return result.verdict is Verdict.INCONCLUSIVE
+
+
+def _has_unknown_requirement(result: Result) -> bool:
+    """Whether a check was not evaluated because it could not be read whether a cluster meets a requirement."""
+    if result.reason_code is ReasonCode.REQUIREMENT_UNKNOWN:
+        return True
+
+    has_skipped_all = result.reason_code is ReasonCode.FINDINGS
+    if has_skipped_all and any(f.code == ReasonCode.REQUIREMENT_UNKNOWN for f in result.findings):
+        return True
+
+    return legacy_findings.has_unknown_requirement(result.check, result.reason, result.reason_code)
 
 
 def _key(result: Result) -> tuple[str, str, str]:

@@ -231,6 +231,7 @@ def _scenario_row(outcome: ScenarioOutcome, problems: Sequence[_Problem]) -> dic
         "nodes": len(outcome.scenario.nodes),
         "verdict": str(problems[0].verdict if problems else Verdict.PASSED),
         "summary": " ".join(f"{sentence}." for sentence in sentences),
+        "subject": str(problems[0].subject) if problems and _namespace(problems[0].subject) else "",
     }
 
 

@@ -64,6 +64,8 @@ class Failure:
     timeout: float = NEVER
     pod: str = ""
     container: str = ""
+    image: str = ""
+    """The image that cannot be pulled, if that is the failure."""
 
     def __str__(self) -> str:
         return f"{self.subject}: {self.reason}: {' '.join(self.message.split())}".rstrip(": ")
@@ -130,7 +132,9 @@ def _of_container(
 
         is_permanent = reason in NO_IMAGE or _REFUSED.search(message)
         timeout = 0.0 if is_permanent else SOON
-        return Failure(subject, reason, message, _image_remedy(spec), timeout, container=name)
+        image = str(spec.get("image", ""))
+        remedy = _image_remedy(spec)
+        return Failure(subject, reason, message, remedy, timeout, container=name, image=image)
 
     if reason in {"CrashLoopBackOff", "RunContainerError", "CreateContainerError"}:
         return _of_crash(pod, status, reason, message, neighbours)

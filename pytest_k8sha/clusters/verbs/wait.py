@@ -139,7 +139,7 @@ class Wait:
         problems = [
             f"the local image {image} could not be copied to the nodes: {problem}"
             for image, problem in self.uncopied.items()
-            if image in failure.remedy
+            if image in failure.image
         ]
         return problems + last_lines(
             self.client, self.target.namespace, look.pods, failure.pod, failure.container

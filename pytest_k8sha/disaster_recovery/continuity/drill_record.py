@@ -138,6 +138,8 @@ class Event(Entry):
     time: AwareDatetime
     text: str = ""
     step: str = ""
+    fault: str = ""
+    """For ``service back``, the name of the fault that began the outage."""
 
 
 class DrillFinding(_Model):

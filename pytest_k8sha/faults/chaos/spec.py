@@ -408,7 +408,10 @@ class ExperimentSpec(_Model):
 
     @property
     def title(self) -> str:
-        """A short description of the fault."""
+        """The action and its kind of target, such as ``stop node``.
+
+        Records identify the fault by it (see `pytest_k8sha.reports.fault_table.drills`), so do not reword it.
+        """
         if self.spec.calls:
             return str(self.spec.call_fault)
         if self.spec.manifest:

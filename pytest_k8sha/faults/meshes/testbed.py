@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.kube.patches import merge
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, Reply, summary
 from pytest_k8sha.faults.meshes.mesh import (
     APP,
@@ -56,7 +57,7 @@ def run_trial(
         try:
             trial(Testbed(mesh, MeshService(cluster, nonce("k8sha-mesh")), limit), judge)
         except NotEvaluated as reason:
-            judge.skipped(mesh.name, str(reason))
+            judge.skipped(mesh.name, str(reason), code=skip_code(reason))
         except K8shaError as error:
             judge.inconclusive(ObjectRef.for_name(mesh.name), str(error))
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import limits as _limits
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.fault_table.evidence import Evidence, Ref, limits
 
 if TYPE_CHECKING:
@@ -77,12 +78,11 @@ def _affected_service(drill: DrillResult, step: Step, fault: str) -> bool:
         return True
 
     recoveries = [event for event in drill.events if event.kind == "service back"]
-    return any(fault == "restore" or _cause(event.text) == step.name for event in recoveries)
+    if fault == "restore":
+        return bool(recoveries)
 
-
-def _cause(recovery: str) -> str:
-    """Returns the step that began an outage, from a text such as ``3 s after STEP, and after LATER STEP``."""
-    return recovery.partition(" s after ")[2].partition(", and after ")[0]
+    causes = [event.fault or legacy_findings.fault_before(event.text) for event in recoveries]
+    return step.name in causes
 
 
 def _fault(step: Step, declared: Mapping[str, Any], workload: Ref) -> tuple[str, str]:

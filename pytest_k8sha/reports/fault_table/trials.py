@@ -68,7 +68,7 @@ def evidence(
     fault = experiment.fault
     # It stops a node instead if the cluster has no zone that it may stop.
     if result.check == _ZONE_OR_NODE_TRIAL:
-        fault = "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
+        fault = _lost_domain(result)
 
     for workload, finding in failed.items():
         detail = f"{finding.subject}: {finding.seen}"
@@ -177,3 +177,13 @@ class _Subjects:
     def probed(self, workload: Ref) -> bool:
         """Whether requests to one of the workload's Services were measured."""
         return any(workload in self.owners(service, certain=False) for service in self._services)
+
+
+def _lost_domain(result: Result) -> str:
+    """Returns whether the experiment stopped a ``zone`` or a ``node``."""
+    codes = {finding.code for finding in result.findings}
+    if codes & {"single-zone", "outside-lost-zone"}:
+        return "zone"
+    if codes & {"single-node", "outside-lost-node"}:
+        return "node"
+    return "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"

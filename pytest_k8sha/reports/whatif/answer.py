@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.dependencies.text import depend_on
 from pytest_k8sha.reports.labels import listed, plural
-from pytest_k8sha.reports.legacy_findings import objects_in
 from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.whatif import rows
 
@@ -28,7 +28,6 @@ _COPY = "the copy"
 """The skipped subject under which checks list what a copy cannot know."""
 _PRUNING = "pruning"
 """The subject of the row that says which objects a change may delete."""
-_WORST_OF = re.compile(r" \(worst of \d+ scenarios\)$")
 
 
 @dataclass
@@ -38,6 +37,8 @@ class Sentence:
     verdict: Verdict
     statement: str
     losses: list[str] = field(default_factory=list)
+    about: str = field(default="", compare=False)
+    """The namespaced object that it is about, if the record says so."""
 
     @property
     def text(self) -> str:
@@ -164,7 +165,7 @@ def _sentences(results: Sequence[Result]) -> list[Sentence]:
     mentions = Counter[str]()
 
     def rank(sentence: Sentence) -> tuple[int, int]:
-        subject = next(iter(objects_in(sentence.statement)), re.sub(r"\d+", "", sentence.statement))
+        subject = sentence.about or legacy_findings.topic_of(sentence.statement)
         mentions[subject] += 1
         return WORST_FIRST.index(sentence.verdict), mentions[subject]
 
@@ -180,14 +181,14 @@ def _of_result(result: Result) -> Iterator[Sentence]:
     summaries = _unaccepted_summaries(scenarios, findings)
     shares = _smallest_shares(result)
     for row in sorted(summaries, key=lambda row: shares.get(row.scenario, 0)):
-        yield _sentence(row.verdict, row.summary, losses)
+        yield _sentence(row.verdict, row.summary, losses, row.subject)
 
     summarized = "\n".join(row.summary for row in summaries)
     for finding in findings:
         # In a result with scenarios, each of these findings describes its worst scenario.
         text = _with_subject(finding) if scenarios else f"{finding.subject}: {finding.seen}"
-        sentence = _sentence(finding.verdict, text, losses)
-        is_repeated = _WORST_OF.sub("", sentence.statement) in summarized
+        sentence = _sentence(finding.verdict, text, losses, _namespaced_subject(finding))
+        is_repeated = legacy_findings.without_scenario_count(sentence.statement) in summarized
         if not finding.accepted and not is_repeated:
             yield sentence
 
@@ -207,14 +208,31 @@ def _of_result(result: Result) -> Iterator[Sentence]:
 def _unaccepted_summaries(
     scenarios: Sequence[rows.ScenarioRow], findings: Sequence[Finding]
 ) -> list[rows.ScenarioRow]:
-    """Returns the scenarios with a summary that names no accepted subject."""
+    """Returns the scenarios with a summary that is about no accepted subject."""
     accepted = {finding.subject for finding in findings if finding.accepted}
     # A summary does not show whether it concerns a subject such as "node capacity".
-    if not all(objects_in(subject) for subject in accepted):
-        return []
-    return [
-        row for row in scenarios if row.summary and accepted.isdisjoint(objects_in(row.summary))
-    ]
+    for finding in findings:
+        if finding.accepted and not _is_namespaced(finding):
+            return []
+
+    summaries = []
+    for row in scenarios:
+        objects = [row.subject] if row.subject else legacy_findings.objects_in(row.summary)
+        if row.summary and accepted.isdisjoint(objects):
+            summaries.append(row)
+    return summaries
+
+
+def _is_namespaced(finding: Finding) -> bool:
+    return legacy_findings.namespaced_object(finding.object, finding.subject) is not None
+
+
+def _namespaced_subject(finding: Finding) -> str:
+    """Returns the subject of a finding if that is its namespaced object, and an empty string otherwise."""
+    ref = finding.object
+    if ref and ref.namespace and str(ref) == finding.subject:
+        return finding.subject
+    return ""
 
 
 def _smallest_shares(result: Result) -> dict[str, float]:
@@ -236,12 +254,12 @@ def _with_subject(finding: Finding) -> str:
     return text if count else f"{finding.subject}: {finding.seen}"
 
 
-def _sentence(verdict: Verdict, text: str, losses: set[str]) -> Sentence:
+def _sentence(verdict: Verdict, text: str, losses: set[str], about: str = "") -> Sentence:
     text = text.removesuffix(".")
     loss, _, statement = text.removeprefix("Without ").partition(", ")
     if loss in losses:
-        return Sentence(verdict, statement, [loss])
-    return Sentence(verdict, text)
+        return Sentence(verdict, statement, [loss], about)
+    return Sentence(verdict, text, about=about)
 
 
 def _unknown(results: Sequence[Result]) -> list[str]:

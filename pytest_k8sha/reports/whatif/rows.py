@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports.fields import Count, RecordedVerdict, Words, read
 
@@ -37,6 +37,8 @@ class ScenarioRow:
     action: Words
     verdict: RecordedVerdict
     summary: Words
+    subject: Words = ""
+    """The namespaced object that the summary is about, if any. Earlier releases did not record it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,3 +58,15 @@ def scenarios(result: Result) -> list[ScenarioRow]:
 
 def changes(result: Result) -> list[ChangeRow]:
     return [read(ChangeRow, row) for row in result.tables.get(CHANGES, ())]
+
+
+def tables_for_output(result: Result) -> dict[str, list[dict[str, Any]]]:
+    """Returns the tables of a result without the ``subject`` of scenarios, which their summary already names."""
+    tables = dict(result.tables)
+    if SCENARIOS in tables:
+        tables[SCENARIOS] = [without_subject(row) for row in tables[SCENARIOS]]
+    return tables
+
+
+def without_subject(row: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in row.items() if key != "subject"}

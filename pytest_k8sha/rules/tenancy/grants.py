@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.clusters.kube.selectors import selects
@@ -47,9 +47,30 @@ _KUBERNETES_BINDINGS: dict[str, tuple[str, ...]] = {
 DEFAULT_BINDINGS = WithDistributions(_KUBERNETES_BINDINGS, lambda distribution: distribution.roles)
 """The roles that Kubernetes, kubeadm and distributions bind to everybody, with the subjects. Clients need them."""
 
-_SOURCE = re.compile(r'which it aggregates from ClusterRole "(?P<source>[^"]+)"')
-_OWN = "of Kubernetes itself"
-"""The marker that `explain` adds to a rule of a default role, such as `edit`."""
+
+class _Explanation(str):
+    """A reason of the authorizer that `explain` extended. It keeps the origin of the rule as data."""
+
+    __slots__ = ("origin",)
+    origin: _Origin
+
+
+class _Origin(NamedTuple):
+    """Where the rule of a role comes from."""
+
+    aggregated_from: str = ""
+    is_default: bool = False
+    """Whether it is a rule of a default role, such as `edit`."""
+
+    def __str__(self) -> str:
+        text = ""
+        if self.aggregated_from:
+            text = f', which it aggregates from ClusterRole "{self.aggregated_from}"'
+        return f"{text}, of Kubernetes itself" if self.is_default else text
+
+
+def _origin_in(reason: str) -> _Origin:
+    return reason.origin if isinstance(reason, _Explanation) else _Origin()
 
 
 def objects_in(reason: str) -> tuple[ObjectRef, ...]:
@@ -124,25 +145,24 @@ def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
 
     for data in (role or {}).get("rules") or []:
         if Rule.of(data).matches(pair):
-            return f"{reason}, by the rule {format_rule(data)}{_origin_of_rule(cluster, role or {}, pair)}"
+            origin = _origin_of_rule(cluster, role or {}, pair)
+            explanation = _Explanation(f"{reason}, by the rule {format_rule(data)}{origin}")
+            explanation.origin = origin
+            return explanation
     return reason
 
 
-def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> str:
-    """Describes the role that an aggregated rule comes from, and whether that is a default role of Kubernetes."""
+def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> _Origin:
+    """Returns the role that an aggregated rule comes from, and whether that is a default role of Kubernetes."""
     try:
         sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair)]
     except K8shaError:
-        return ""
+        return _Origin()
 
     # Prefer a default role: its rule remains even if the other source is deleted.
     source = next((s for s in sources if is_default(s)), next(iter(sources), role))
-    aggregated = (
-        f', which it aggregates from ClusterRole "{name_of(source)}"' if source is not role else ""
-    )
-    if not is_default(source):
-        return aggregated
-    return f"{aggregated}, {_OWN}"
+    aggregated_from = "" if source is role else name_of(source)
+    return _Origin(aggregated_from, is_default(source))
 
 
 def _sources(
@@ -172,7 +192,7 @@ def usual_in(namespaces: Collection[str], reason: str) -> str:
     if (
         not grant
         or grant["binding"] != "RoleBinding"
-        or _OWN not in reason
+        or not _origin_in(reason).is_default
         or grant["rolename"] not in FOR_USERS
     ):
         return ""
@@ -198,15 +218,15 @@ def remedy(reason: str) -> str:
     is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(
         grant["rolename"], ()
     )
-    if _OWN in reason and not is_default_binding:
+    origin = _origin_in(reason)
+    if origin.is_default and not is_default_binding:
         return (
             f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '
             f"without this rule: Kubernetes restores the rules of {role}"
         )
 
-    source = _SOURCE.search(reason)
-    if source:
-        role = f'ClusterRole "{source["source"]}", which is aggregated into {role}'
+    if origin.aggregated_from:
+        role = f'ClusterRole "{origin.aggregated_from}", which is aggregated into {role}'
     if is_default_binding:
         return (
             f"remove the rule from {role}; keep the binding, because clients need the default rules"

@@ -7,12 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from fractions import Fraction
-from typing import Any
+from typing import Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.rules.workloads import pod_resources
 
 _COMPUTE = ("cpu", "memory")
+
+
+class Rejection(NamedTuple):
+    reason: str
+    is_exceeded: bool
+    """False if the pod lacks a request or a limit that the quota requires."""
 
 
 def rejection(
@@ -21,14 +27,25 @@ def rejection(
     removed: Iterable[Mapping[str, Any]] = (),
     added: Iterable[Mapping[str, Any]] = (),
 ) -> str:
-    """Why the quotas would reject ``pod``; empty if they admit it.
+    """Like `find_rejection`, but returns only the reason; empty if the quotas admit the pod."""
+    found = find_rejection(quotas, pod, removed, added)
+    return found.reason if found else ""
+
+
+def find_rejection(
+    quotas: Iterable[Mapping[str, Any]],
+    pod: Mapping[str, Any],
+    removed: Iterable[Mapping[str, Any]] = (),
+    added: Iterable[Mapping[str, Any]] = (),
+) -> Rejection | None:
+    """Why the quotas would reject ``pod``; None if they admit it.
 
     ``removed`` and ``added`` are the pods of the namespace that were deleted and created since the status of the
     quotas was computed. The defaults of LimitRanges must already be applied to ``pod``.
     """
     matching = [quota for quota in quotas if _in_scope(quota, pod["spec"])]
     if not matching:
-        return ""
+        return None
 
     needed = _usage({"spec": pod["spec"]})
     changes = [
@@ -43,7 +60,7 @@ def rejection(
         used = pod_resources.amounts(status.get("used"))
         missing = _undeclared(hard, pod["spec"])
         if missing:
-            return f"ResourceQuota {name} requires {missing}"
+            return Rejection(f"ResourceQuota {name} requires {missing}", is_exceeded=False)
 
         counted = [(sign, usage) for sign, spec, usage in changes if _in_scope(quota, spec)]
         for resource in sorted(hard.keys() & needed.keys()):
@@ -54,8 +71,10 @@ def rejection(
                     pod_resources.show(resource, n)
                     for n in (needed[resource], in_use, hard[resource])
                 )
-                return f"ResourceQuota {name} limits {resource} to {limit}: the pod needs {need}, other pods use {use}"
-    return ""
+                usage = f"the pod needs {need}, other pods use {use}"
+                reason = f"ResourceQuota {name} limits {resource} to {limit}: {usage}"
+                return Rejection(reason, is_exceeded=True)
+    return None
 
 
 def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:

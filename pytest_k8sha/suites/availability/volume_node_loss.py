@@ -20,6 +20,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.chaos import out_of_service
 from pytest_k8sha.faults.chaos.faults import node_fault
@@ -157,7 +158,7 @@ def lose_node(
                 if case:
                     cases.append(case)
             except NotEvaluated as error:
-                judge.skipped(ref, str(error))
+                judge.skipped(ref, str(error), code=skip_code(error))
             except K8shaError as error:
                 judge.inconclusive(ref, str(error))
 

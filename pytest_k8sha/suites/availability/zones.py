@@ -84,7 +84,9 @@ def lose(
             _judge_survivors(judge, workload, ready_on, failure_domain)
         else:
             domain = _describe(failure_domain)
-            judge.skipped(workload, f"none of its {len(ready_on)} ready pods was in {domain}")
+            reason = f"none of its {len(ready_on)} ready pods was in {domain}"
+            code = "outside-lost-zone" if failure_domain.zone else "outside-lost-node"
+            judge.skipped(workload, reason, code=code)
 
     traffic.touched = {str(workload) for workload in affected}
     traffic.judge(judge)

@@ -11,6 +11,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.faults.meshes.callers import Caller, Reply, summary
 from pytest_k8sha.faults.meshes.testbed import (
     BATCH,
@@ -78,16 +79,23 @@ def failover_trials(peers: Sequence[Cluster], testbed: Testbed, judge: Judge) ->
             for s in (service, replace(service, cluster=peer))
         )
         try:
-            missing = peer.capabilities.missing([f"api:{testbed.mesh.api_group}", "nodes:real"])
-            if missing:
-                raise NotEvaluated(f"cluster {peer.name}: {missing[0]}")
+            _require(peer, f"api:{testbed.mesh.api_group}")
+            _require(peer, "nodes:real")
             if peer.ceiling < Impact.EXERCISE:
                 raise NotEvaluated(
                     f"the impact ceiling of {peer.name} is {peer.ceiling}; the trial needs exercise"
                 )
             failover_trial(local, remote, judge)
         except NotEvaluated as reason:
-            judge.skipped(_subject(local, remote), str(reason))
+            judge.skipped(_subject(local, remote), str(reason), code=skip_code(reason))
+
+
+def _require(peer: Cluster, requirement: str) -> None:
+    """Raises `NotEvaluated` unless the peer is known to meet the requirement."""
+    missing = peer.capabilities.missing([requirement])
+    if missing:
+        error_type = peer.capabilities.error_type([requirement])
+        raise error_type(f"cluster {peer.name}: {missing[0]}")
 
 
 def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:

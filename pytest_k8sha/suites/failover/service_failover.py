@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 from pytest_k8sha.disaster_recovery.failover.scenarios.recovery_phases import parts
 from pytest_k8sha.faults.probes.interval import Interval
@@ -323,8 +324,10 @@ def check_fencing(request: Any, judge: Judge) -> None:
             one_writer(judge, request.getfixturevalue(f"{part.name}_lost"), name=part.name)
         except NotEvaluated as error:
             # A network partition is the main cause of split brain, so the check is inconclusive without one.
-            report = judge.inconclusive if part is cluster_faults.PATH else judge.skipped
-            report(part.title, str(error))
+            if part is cluster_faults.PATH:
+                judge.inconclusive(part.title, str(error))
+            else:
+                judge.skipped(part.title, str(error), code=skip_code(error))
         except K8shaError as error:
             judge.inconclusive(part.title, str(error))
 

@@ -155,6 +155,7 @@ class Evaluation:
                     related=finding.related,
                 )
             elif finding.verdict is Verdict.INCONCLUSIVE and PLACEHOLDER.search(finding.seen):
+                # The pattern finds a redacted value in any wording. The verdict stays.
                 yield replace(
                     finding, seen=f"it depends on a value that was not copied; remedy: {ON_SOURCE}"
                 )

@@ -183,9 +183,9 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         f"{ready} ready" if gateways else f"there is none, but {subject(users[0])} needs one"
     )
     code = "one-gateway" if ready else "no-gateway"
-    judge.that(
-        ready >= 2, ObjectRef.for_name("mesh gateways of Consul"), seen=observation, code=code
-    )
+    ref = ObjectRef.for_name("mesh gateways of Consul")
+    related = [] if gateways else users[:1]
+    judge.that(ready >= 2, ref, seen=observation, code=code, related=related)
 
 
 def _is_mesh_gateway(template: Object) -> bool:

@@ -155,6 +155,13 @@ def test_the_zone_trial_proves_the_domain_that_it_stopped(domain: str, fault: st
     assert cells() == {(WEB, fault): "proved"}
 
 
+@pytest.mark.parametrize(("code", "fault"), [("single-zone", "zone"), ("single-node", "node")])
+def test_the_code_decides_which_domain_was_stopped(code: str, fault: str) -> None:
+    for day, seen in enumerate(["amber brook", "it was in zone a"], start=1):
+        trial(day, "AVL-NOD-004", finding(WEB, seen=seen, code=code))
+        assert cells() == {(WEB, fault): "proved"}
+
+
 def test_a_damaged_or_unfinished_record_or_another_cluster_proves_nothing() -> None:
     path = trial(1, "AVL-SRV-003", finding(WEB, seen="slow"))
     path.write_text(path.read_text().replace("slow", "fast"))
@@ -210,6 +217,7 @@ def drill(
     verdict: str = "passed",
     outage: bool = True,
     nodes: Data | None = None,
+    recovery: Data | None = None,
 ) -> Path:
     """Writes a drill with one fault, whose probe watches `WEB`."""
     folder, time = ROOT / "drill", START + timedelta(days=1)
@@ -218,6 +226,7 @@ def drill(
         {"probe": {"ready": "deployment/web", "namespace": "shop"}, "steps": steps}
     ).encode()
     details = {"title": title, "targets": [target], "phases": [{"phase": "prove", "ok": True}]}
+    recovery = recovery or {"text": "3 s after Fault"}  # as earlier releases record it
     entries = [
         Plan(
             name="d",
@@ -232,7 +241,7 @@ def drill(
             verdict=Verdict.PASSED,
             details=details,
         ),
-        *([Event(kind="service back", time=time, text="3 s after Fault")] if outage else []),
+        *([Event(kind="service back", time=time, **recovery)] if outage else []),
         End(status="completed", verdict=Verdict(verdict)),
     ]
     with (
@@ -262,6 +271,13 @@ def drill(
         ("stop node", "Node a", {}, {"node": "proved"}),
         ("stop node", "Node a", {"nodes": {"zone": "z"}}, {"zone": "proved"}),
         ("stop node", "Node a", {"outage": False}, {}),
+        (
+            "stop node",
+            "Node a",
+            {"recovery": {"text": "amber", "fault": "Fault"}},
+            {"node": "proved"},
+        ),
+        ("stop node", "Node a", {"recovery": {"text": "3 s after Fault", "fault": "Other"}}, {}),
         ("drain node", "Node a", {"outage": False, "verdict": "failed"}, {"drain": "failed"}),
         ("stop node", "Node a", {"verdict": "inconclusive"}, {}),
         ("cordon node", "Node a", {}, {}),

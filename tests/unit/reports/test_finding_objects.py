@@ -124,6 +124,21 @@ def test_the_verdicts_for_a_team_do_not_depend_on_the_wording_of_findings_with_a
         assert rewording.decisions(reworded, team) == rewording.decisions(record, team)
 
 
+def test_a_missing_mesh_gateway_belongs_to_the_team_that_needs_it_in_any_wording(record):
+    record = copy.deepcopy(record)
+    record.lines[:] = [
+        line
+        for line in record.lines
+        if line["kind"] != "result" or line["data"]["check"] == "FLT-CON-005"
+    ]
+    findings = [f for result in rewording.results(record) for f in result["findings"]]
+    assert any("related" in finding for finding in findings)
+
+    reworded = rewording.reworded(record)
+    for team in team_names(merge([record])):
+        assert rewording.decisions(reworded, team) == rewording.decisions(record, team)
+
+
 def test_problems_depend_on_the_wording_of_findings_without_objects(record):
     """The positive control."""
     record = copy.deepcopy(record)

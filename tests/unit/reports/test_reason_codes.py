@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from types import SimpleNamespace
 
 import pytest
@@ -17,11 +18,18 @@ from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.merge import merge
 from pytest_k8sha.reports.teams import select
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.suites.failover import mesh_failover
 from tests import rewording
 from tests.unit.reports.test_model import record_of, result
 from tests.unit.reports.test_teams import TEAMS
 
 OWN, OTHER = ObjectRef("Deployment", "api", "pay"), ObjectRef("Deployment", "etl", "lake")
+
+
+@dataclass
+class Service:
+    cluster: object
+    namespace: str
 
 
 def unmet_requirement(**capabilities):
@@ -33,13 +41,13 @@ def unmet_requirement(**capabilities):
     return raised.value
 
 
-def record_with(*findings, error=None, has_code=True):
+def record_with(*findings, error=None, has_code=True, check="AVL-PDB-001"):
     """Returns a record with one passed check, and one that has these findings and ends with the error."""
     judge = Judge(findings=list(findings))
     verdict, reason = judge.conclude(error)
     data = result(
         verdict,
-        "AVL-PDB-001",
+        check,
         reason=reason,
         findings=[finding.as_dict() for finding in findings],
         subjects=judge.count(),
@@ -64,6 +72,28 @@ def test_a_requirement_that_may_not_be_read_fails_the_run(forbidden, fails):
     """One that the cluster is known to lack does not."""
     for model in variants(error=unmet_requirement(forbidden=forbidden)):
         assert bool(threshold.reasons(model, "new")) is fails
+
+
+@pytest.mark.parametrize(("forbidden", "fails"), [({"nodes": "403"}, True), ({}, False)])
+def test_a_peer_whose_nodes_may_not_be_read_fails_the_run(forbidden, fails):
+    capabilities = Capabilities(known={"api:mesh.test": "served"}, forbidden=forbidden)
+    peer = SimpleNamespace(name="west", capabilities=capabilities)
+    mesh = SimpleNamespace(name="Mesh", api_group="mesh.test")
+    service = Service(SimpleNamespace(name="east"), "shop")
+    judge = Judge()
+    mesh_failover.failover_trials(
+        [peer], SimpleNamespace(mesh=mesh, service=service, limit=1), judge
+    )
+
+    for model in variants(*judge.findings):
+        assert bool(threshold.reasons(model, "new")) is fails
+
+
+@pytest.mark.parametrize(("check", "fails"), [("OUR-NOD-001", True), ("AVL-PDB-001", False)])
+def test_the_text_of_an_unknown_requirement_counts_only_for_the_check_of_a_user(check, fails):
+    error = NotEvaluated(str(unmet_requirement(forbidden={"nodes": "403"})))
+    model = merge([record_with(error=error, check=check)])
+    assert bool(threshold.reasons(model, "new")) is fails
 
 
 def reason_for_payments(model):

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from rich.cells import chop_cells
 
-from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import as_json
 from pytest_k8sha.reports.exceptions import Rule, apply
 from pytest_k8sha.reports.html import render
@@ -20,6 +20,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.whatif import findings
 from pytest_k8sha.whatif.change import effects
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome, WorkloadEffect
+from tests import rewording
 from tests.unit.reports.test_findings import model_of
 from tests.unit.reports.test_model import result
 
@@ -159,6 +160,32 @@ def test_an_accepted_finding_leaves_the_list_and_hides_no_other() -> None:
     assert [CHECKOUT in text for text in failures(model) if "eu-1a" in text] == [True]
     rows = Grid(model.results).heat_map(10, 10).rows
     assert (rows[LEDGER][0].state, rows[CHECKOUT][0].state) == (State.ACCEPTED, State.FAILED)
+
+
+@pytest.mark.parametrize("accepted", [False, True])
+def test_the_order_of_summaries_and_which_are_hidden_do_not_depend_on_their_wording(
+    accepted,
+) -> None:
+    ledger = Subject(ObjectRef("StatefulSet", "ledger", "bank"))
+    checkout = Subject(ObjectRef("StatefulSet", "checkout", "shop"))
+    data = checked(
+        1, loss("a", stuck(ledger)), loss("b", stuck(ledger)), loss("c", stuck(checkout))
+    )
+    for row, word in zip(data["tables"]["whatif scenarios"], rewording.WORDS, strict=False):
+        row["summary"] = word
+
+    model = model_of(data, east="uid")
+    if accepted:
+        rule = {"check": "AVL-WIF-001", "subject": ledger, "code": "volume-topology", "cause": "*"}
+        rule |= {"cluster": "east", "owner": "ann", "reason": "it moves", "until": "2999-01-01"}
+        apply(model, [Rule.model_validate(rule)])
+
+    statements = [sentence.statement for sentence in answers(model)[0].sentences]
+    summaries = [statement for statement in statements if statement in rewording.WORDS]
+    assert summaries == (["cedar"] if accepted else ["amber", "cedar", "brook"])
+
+    (exported,) = as_json(model)["results"]
+    assert not any("subject" in row for row in exported["tables"]["whatif scenarios"])
 
 
 def test_a_large_cluster_fits_one_screen_with_the_worst_first() -> None:

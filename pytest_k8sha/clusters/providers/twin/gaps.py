@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     BUILT_IN_GROUPS,
     DEFINITIONS,
 )
+from pytest_k8sha.clusters.providers.twin.snapshot import is_forbidden
 from pytest_k8sha.core import commands, text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
@@ -150,7 +151,7 @@ def _unread_resources(snapshot: ClusterSnapshot) -> Iterator[str]:
             names.add(plural if is_one_built_in else f"resources of {group}")
 
         sentence = f"Not copied ({reason}): {', '.join(sorted(names))}."
-        if reason.startswith("403"):
+        if is_forbidden(reason):
             remedy = _role_remedy(custom_groups, lacks_secrets="secrets" in names)
             yield f"{sentence} {remedy}"
         else:

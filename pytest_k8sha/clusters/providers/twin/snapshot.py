@@ -42,9 +42,17 @@ class ClusterSnapshot:
         return []
 
 
+def is_forbidden(reason: str) -> bool:
+    """Whether a resource of ``unread`` may not be listed.
+
+    For a rejected request, a snapshot stores only the status and the reason of the API server: ``403 Forbidden``.
+    """
+    return reason.startswith("403")
+
+
 def remedy_for(reason: str) -> str:
-    """Returns the remedy for a resource of ``unread``. The reason for a rejected request starts with its status."""
-    if reason.startswith("403"):
+    """Returns the remedy for a resource of ``unread``."""
+    if is_forbidden(reason):
         return "grant the role that `k8sha rbac` prints, and copy the cluster again"
     return CONNECTION_REMEDY
 

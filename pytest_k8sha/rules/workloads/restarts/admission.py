@@ -56,18 +56,14 @@ class Admission:
             rejections = []  # the server knows its exemptions, and what webhooks inject today
 
         quotas = self.lookup.by_name("ResourceQuota", pod.namespace).values()
-        reason = pod_quotas.rejection(
-            quotas, pod.pod, removed=[newest(pod.pods)] if pod.pods else []
-        )
-        if reason:
-            remedy = (
-                "set that value in the pod template"
-                if " requires " in reason
-                else "raise that quota"
-            )
-            rejections.append(
-                pod.failed("quota", f"a replacement pod is rejected: {reason}", remedy)
-            )
+        removed = [newest(pod.pods)] if pod.pods else []
+        by_quota = pod_quotas.find_rejection(quotas, pod.pod, removed)
+        if by_quota:
+            remedy = "set that value in the pod template"
+            if by_quota.is_exceeded:
+                remedy = "raise that quota"
+            message = f"a replacement pod is rejected: {by_quota.reason}"
+            rejections.append(pod.failed("quota", message, remedy))
 
         for rejection in rejections:
             yield self._unless_mutated(pod, rejection)

@@ -103,12 +103,12 @@ ROLES = [EDIT, role("system:aggregate-to-edit", ACT, **DEFAULTS), role("team-rol
 REASON = 'RBAC: allowed by RoleBinding "devs/acme" of ClusterRole "edit" to Group "acme:devs"'
 
 
-def explained(pair: Pair) -> str:
+def explained(pair: Pair, reason: str = REASON) -> str:
     cluster: Any = SimpleNamespace(
         resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT),
         snapshot=SimpleNamespace(list=lambda *_: ROLES),
     )
-    return grants.explain(cluster, REASON, pair)
+    return grants.explain(cluster, reason, pair)
 
 
 def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
@@ -122,13 +122,20 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
 
 def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
     """Everywhere else it is a breach, and the remedy is another role: the API server restores this one."""
-    reason = explained(Pair("impersonate", "", "serviceaccounts"))
+    pair = Pair("impersonate", "", "serviceaccounts")
+    reason = explained(pair)
     assert 'ClusterRole "edit" of Kubernetes' in grants.usual_in(["acme"], reason)
     assert grants.usual_in(["globex"], reason) == ""
-    assert grants.usual_in(["acme"], reason.replace('"edit"', '"cluster-admin"')) == "", (
-        "no role for users"
-    )
     assert "to a role of your own" in grants.remedy(reason)
+
+    of_admin = explained(pair, REASON.replace('"edit"', '"cluster-admin"'))
+    assert grants.usual_in(["acme"], of_admin) == "", "no role for users"
+
+
+def test_the_name_of_a_subject_cannot_make_a_rule_one_of_kubernetes() -> None:
+    reason = f'{REASON.partition(" to ")[0]} to Group "friends of Kubernetes itself"'
+    explanation = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"), reason)
+    assert grants.usual_in(["acme"], explanation) == ""
 
 
 @pytest.mark.parametrize(("kind", "shown"), [("ServiceAccount", "shop/ci"), ("Group", "ci/shop")])
