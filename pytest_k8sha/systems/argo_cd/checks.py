@@ -23,21 +23,22 @@ _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQ
 
 
 def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
-    """``status.resources`` has the state of each Application only as of the last change to the ApplicationSet."""
+    """Finds the Applications of an ApplicationSet that are not synced or not healthy.
+
+    ``status.resources`` has the state of each Application only as of the last change to the ApplicationSet.
+    """
     problems = list(unmet(application_set, "ResourcesUpToDate"))
     if problems:
         yield from problems
         return
 
     listed = {entry["name"] for entry in value_at(application_set, "status.resources") or []}
-    applications = {
-        name: application
-        for name, application in scope.by_name(
-            GROUP, "Application", application_set["metadata"]["namespace"]
-        ).items()
-        if name in listed
-        or owner_of(application).get("uid", "") == application_set["metadata"].get("uid")
-    }
+    metadata = application_set["metadata"]
+    applications = {}
+    for name, application in scope.by_name(GROUP, "Application", metadata["namespace"]).items():
+        if name in listed or owner_of(application).get("uid", "") == metadata.get("uid"):
+            applications[name] = application
+
     generators = {name for generator in application_set["spec"]["generators"] for name in generator}
     if not applications and not generators & _GENERATE_ON_DEMAND:
         remedy = "make the selector of its generator match the labels of the cluster Secrets, or correct its path"
@@ -46,9 +47,8 @@ def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
 
     pending = listed - applications.keys()
     for name, application in applications.items():
-        sync, health = (
-            value_at(application, f"status.{part}.status") for part in ("sync", "health")
-        )
+        sync = value_at(application, "status.sync.status")
+        health = value_at(application, "status.health.status")
         if sync in {"OutOfSync", "Unknown"} or health in {"Degraded", "Missing"}:
             message = f"its Application {name} has the sync status {sync} and the health {health}"
             yield Problem(message, f"not-synced:{name}")

@@ -20,15 +20,19 @@ class ArgoCD(GitEngine):
         patches = {
             cluster: self.patches(objects, placement, cluster) for cluster in placement.clusters
         }
-        elements = [
-            {"cluster": self.id_of(cluster), "number": str(order.index(cluster))}
-            | {f"patch{index}": patch["patch"] for index, patch in enumerate(patches[cluster])}
-            for cluster in placement.clusters
-        ]
-        templates = [
-            {**patch, "patch": f"{{{{.patch{n}}}}}"}
-            for n, patch in enumerate(patches[placement.clusters[0]])
-        ]
+
+        # One template serves all clusters, so each cluster passes the text of its patches as parameters.
+        elements = []
+        for cluster in placement.clusters:
+            element = {"cluster": self.id_of(cluster), "number": str(order.index(cluster))}
+            for index, patch in enumerate(patches[cluster]):
+                element[f"patch{index}"] = patch["patch"]
+            elements.append(element)
+
+        templates = []
+        for index, patch in enumerate(patches[placement.clusters[0]]):
+            templates.append({**patch, "patch": "{{.patch" + str(index) + "}}"})
+
         application = {
             "project": source.project,
             "source": {

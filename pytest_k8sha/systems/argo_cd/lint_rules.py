@@ -59,9 +59,11 @@ def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
             "two-destinations", at / "template" / "spec" / "destination", message, "remove one"
         )
 
-    elements = [
-        e for g in generators if "selector" not in g for e in value_at(g, "list.elements") or []
-    ]
+    elements: list[Object] = []
+    for generator in generators:
+        if "selector" not in generator:  # a selector may leave only one of its elements
+            elements += value_at(generator, "list.elements") or []
+
     if name and "{{" not in name and len(elements) > 1:
         message = (
             f"all {len(elements)} Applications get the same name, so Argo CD creates at most one"

@@ -24,7 +24,10 @@ _PARAMETER = re.compile(r"\{\{\s*(inputs|workflow)\.parameters\.([\w-]+)\s*\}\}"
 
 
 def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
-    """A template that is not in ``scope`` may exist elsewhere, and a name with ``{{`` is known only at run time."""
+    """Finds the templates, parameters and tasks that a workflow refers to and does not define.
+
+    A template that is not in ``scope`` may exist elsewhere, and a name with ``{{`` is known only at run time.
+    """
     spec, at = definitions.spec_of(obj)
     if "workflowTemplateRef" in spec:
         return
@@ -33,9 +36,8 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
     templates = definitions.templates(obj)
     by_name = {template["name"]: template for template, _ in templates}
     if not is_template and not spec.get("entrypoint"):
-        yield CANNOT_START.failed(
-            "no-entrypoint", at, "it has no entrypoint", "name a template in entrypoint"
-        )
+        remedy = "name a template in entrypoint"
+        yield CANNOT_START.failed("no-entrypoint", at, "it has no entrypoint", remedy)
 
     for key in ("entrypoint", "onExit"):
         if spec.get(key):  # a template gets its arguments when it is submitted
@@ -44,29 +46,39 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
 
     for template, location in templates:
         defined = {"inputs": definitions.parameters(template, "inputs")}
-        defined |= {} if is_template else {"workflow": definitions.parameters(spec, "arguments")}
+        if not is_template:
+            defined["workflow"] = definitions.parameters(spec, "arguments")
+
         calls = list(definitions.calls(template, location))
         # An inline template has inputs of its own.
         if not any("inline" in call for call, _ in calls):
-            for source, name in dict.fromkeys(
-                _PARAMETER.findall(json.dumps(template, default=str))
-            ):
-                if name not in defined.get(source, [name]) and name != "json":
-                    message = f"template {template['name']} uses {source}.parameters.{name}, which is not defined"
-                    remedy = f"add it to {'the inputs of the template' if source == 'inputs' else 'the arguments'}"
-                    yield CANNOT_START.failed(
-                        f"undefined-parameter:{name}", location, message, remedy
-                    )
+            yield from _undefined_parameters(template, defined, location)
 
         for call, call_at in calls:
             yield from _step(call, call_at, by_name, scope)
-            for name in set(call.get("dependencies") or []) - {task["name"] for task, _ in calls}:
+            tasks = {task["name"] for task, _ in calls}
+            for name in set(call.get("dependencies") or []) - tasks:
                 message = (
                     f"task {call['name']} depends on {name}, which is not a task of its template"
                 )
-                yield CANNOT_START.failed(
-                    f"undefined-task:{name}", call_at / "dependencies", message, "correct it"
-                )
+                code = f"undefined-task:{name}"
+                yield CANNOT_START.failed(code, call_at / "dependencies", message, "correct it")
+
+
+def _undefined_parameters(
+    template: Object, defined: dict[str, dict[str, Object]], at: FieldPath
+) -> Iterator[Finding]:
+    """Finds the parameters that a template uses, and that ``defined`` lacks for a source that it has."""
+    used = _PARAMETER.findall(json.dumps(template, default=str))
+    for source, name in dict.fromkeys(used):
+        if source in defined and name not in defined[source] and name != "json":
+            message = (
+                f"template {template['name']} uses {source}.parameters.{name}, which is not defined"
+            )
+            place = "the inputs of the template" if source == "inputs" else "the arguments"
+            yield CANNOT_START.failed(
+                f"undefined-parameter:{name}", at, message, f"add it to {place}"
+            )
 
 
 def _step(step: Object, at: FieldPath, local: dict[str, Object], scope: Scope) -> Iterator[Finding]:

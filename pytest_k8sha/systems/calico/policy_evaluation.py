@@ -324,10 +324,8 @@ class Calico(NetworkPlugin):
             steps = []
             for number, rule in enumerate(spec.get(field) or ()):
                 if rule["action"] != "Log":
-                    when, title = (
-                        self._rule(rule, name, namespace),
-                        f"spec.{field}[{number}] of {name}",
-                    )
+                    when = self._rule(rule, name, namespace)
+                    title = f"spec.{field}[{number}] of {name}"
                     allow = (
                         AllowRule(title) if rule.get("source") else without_source(title, "source")
                     )
@@ -369,7 +367,8 @@ class Calico(NetworkPlugin):
             parts.append(negate(self._members(excluded, end)))
 
         for field, sign in _with_negation("nets", "notNets"):
-            parts += [sign(within(end, entity[field]))] if entity.get(field) else []
+            if entity.get(field):
+                parts.append(sign(within(end, entity[field])))
 
         # The rule is only for their IP versions.
         versions = {":" in net for net in entity.get("notNets") or ()}

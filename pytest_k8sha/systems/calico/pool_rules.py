@@ -194,6 +194,15 @@ def _installation_spec(at: FieldPath) -> Iterator[Finding]:
         yield NOT_REDUNDANT.failed("one-replica", at / "controlPlaneReplicas", message, remedy)
 
 
+def _tunnelled_pool(scope: Scope, mode: str) -> Object | None:
+    """Returns the first enabled IPv4 pool that turns on the encapsulation ``mode``."""
+    for pool in of_kind(scope, "IPPool"):
+        is_tunnelled = uses(pool, mode) and not pool["spec"].get("disabled")
+        if is_tunnelled and ":" not in pool["spec"].get("cidr", ""):
+            return pool
+    return None
+
+
 def ignored_name(obj: Object) -> Iterator[Finding]:
     if (
         name_of(obj) != "default"
@@ -214,12 +223,7 @@ def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
     at = FieldPath(felix, ("spec",))
     yield from ignored_name(felix)
     for field, mode in (("ipipEnabled", "ipipMode"), ("vxlanEnabled", "vxlanMode")):
-        pools = (
-            pool
-            for pool in of_kind(scope, "IPPool")
-            if uses(pool, mode) and not pool["spec"].get("disabled")
-        )
-        pool = next((pool for pool in pools if ":" not in pool["spec"].get("cidr", "")), None)
+        pool = _tunnelled_pool(scope, mode)
         if pool and spec.get(field) is False and name_of(felix) == "default":
             message = (
                 f"{field} is false, but IPPool {name_of(pool)} has {mode}: {pool['spec'][mode]}"

@@ -52,29 +52,27 @@ def _confining_webhook(cluster: Cluster, reason: str) -> str:
     except K8shaError:
         return ""
 
-    webhooks = (
-        webhook
-        for configuration in configurations
-        for webhook in configuration.get("webhooks") or []
-    )
-    return next((webhook["name"] for webhook in webhooks if guards_namespaces(webhook)), "")
+    for configuration in configurations:
+        for webhook in configuration.get("webhooks") or []:
+            if guards_namespaces(webhook):
+                return str(webhook["name"])
+    return ""
 
 
 def guards_namespaces(webhook: Mapping[str, Any]) -> bool:
     """Whether this is Capsule's namespace webhook, and it fails closed on the creation and update of any namespace."""
-    address = (
-        value_at(webhook, "clientConfig.service.path")
-        or value_at(webhook, "clientConfig.url")
-        or ""
-    )
-    rules = [rule for rule in webhook.get("rules") or [] if "namespaces" in rule["resources"]]
-    operations = {operation for rule in rules for operation in rule["operations"]}
-    return (
-        address.endswith(NAMESPACE_WEBHOOK_PATH)
-        and webhook.get("failurePolicy") != "Ignore"
-        and not (webhook.get("namespaceSelector") or webhook.get("objectSelector"))
-        and ("*" in operations or operations >= {"CREATE", "UPDATE"})
-    )
+    path = value_at(webhook, "clientConfig.service.path")
+    address = path or value_at(webhook, "clientConfig.url") or ""
+    operations = set()
+    for rule in webhook.get("rules") or []:
+        if "namespaces" in rule["resources"]:
+            operations.update(rule["operations"])
+
+    fails_open = webhook.get("failurePolicy") == "Ignore"
+    has_selector = webhook.get("namespaceSelector") or webhook.get("objectSelector")
+    if not address.endswith(NAMESPACE_WEBHOOK_PATH) or fails_open or has_selector:
+        return False
+    return "*" in operations or operations >= {"CREATE", "UPDATE"}
 
 
 NAMESPACE_MANAGERS = [

@@ -131,6 +131,7 @@ def api_servers(read: Reader) -> Iterator[Finding]:
 
 
 def member_of(read: Reader) -> Member | None:
+    """Returns a cluster's identity in a mesh, and its peers; None if it has no cluster-id."""
     data = _settings(read)
     if data.get("cluster-id", "0") in {"", "0"}:
         return None
@@ -139,18 +140,15 @@ def member_of(read: Reader) -> Member | None:
         *read("apps", "DaemonSet", "cilium"),
         *read("apps", "Deployment", "clustermesh-apiserver"),
     ]
-    aliases = (
-        alias
-        for obj in workloads
-        for alias in value_at(obj, "spec.template.spec.hostAliases") or ()
-    )
-    hosts = (host for alias in aliases for host in alias.get("hostnames") or ())
-    peers = frozenset(
-        host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN)
-    )
+    hosts: list[str] = []
+    for workload in workloads:
+        for alias in value_at(workload, "spec.template.spec.hostAliases") or ():
+            hosts += alias.get("hostnames") or ()
+
+    peers = [host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN)]
     name = data.get("cluster-name", "default")
     limit = data.get("max-connected-clusters", "255")
-    return Member(name, data["cluster-id"], limit, peers)
+    return Member(name, data["cluster-id"], limit, frozenset(peers))
 
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
@@ -180,39 +178,43 @@ def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
 def compare_service(
     service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool
 ) -> Finding:
-    """``remote`` has the Services of each connected cluster, and is ``complete`` if the mesh has no other clusters."""
+    """Checks that another cluster shares a global Service, with the same port names.
+
+    ``remote`` has the Services of each connected cluster, and is ``complete`` if the mesh has no other clusters.
+    """
     name = subject(service)
-    twins = {
-        cluster: s
-        for cluster in remote
-        for s in remote[cluster]
-        if subject(s) == name and is_global(s)
-    }
-    sharing = {
-        cluster: twin for cluster, twin in twins.items() if annotation(twin, SHARED) != "false"
-    }
-    for cluster, twin in sharing.items():
-        missing = sorted(_port_names(service) - _port_names(twin))
+    counterparts = {}
+    for cluster, candidates in remote.items():
+        for candidate in candidates:
+            if subject(candidate) == name and is_global(candidate):
+                counterparts[cluster] = candidate
+
+    is_shared = False
+    for cluster, counterpart in counterparts.items():
+        if annotation(counterpart, SHARED) == "false":
+            continue
+
+        is_shared = True
+        missing = sorted(_port_names(service) - _port_names(counterpart))
         if missing:
             message = f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
-            return Finding.failed(
-                service, message, remedy="give the ports the same names", code="ports-differ"
-            )
+            remedy = "give the ports the same names"
+            return Finding.failed(service, message, remedy=remedy, code="ports-differ")
 
-    needs_remote = (
-        annotation(service, AFFINITY) in {"local", "remote"}
-        or annotation(service, SHARED) == "false"
-    )
-    if sharing or (twins and not needs_remote):
-        return Finding.passed(service, f"it is global in {', '.join(twins)} too")
+    has_affinity = annotation(service, AFFINITY) in {"local", "remote"}
+    needs_remote = has_affinity or annotation(service, SHARED) == "false"
+    if is_shared or (counterparts and not needs_remote):
+        return Finding.passed(service, f"it is global in {', '.join(counterparts)} too")
     if not complete:
         return Finding.skipped(service, "no cluster of this run shares it, but the mesh has others")
 
     observation = (
         "no connected cluster shares a global Service of this name, so requests cannot move there"
     )
-    remedy = f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
-    remedy += f'; if that namespace is not global, annotate it with {GLOBAL_NAMESPACE}: "true"'
+    remedy = (
+        f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
+        f'; if that namespace is not global, annotate it with {GLOBAL_NAMESPACE}: "true"'
+    )
     return Finding.failed(service, observation, remedy=remedy, code="not-shared")
 
 

@@ -162,11 +162,9 @@ class Cilium(NetworkPlugin):
                 policies.append(CompiledPolicy(name, assign(isolates, self._hide_ignored), visible))
 
         steps = kubernetes.steps(direction, policies)
-        return {
-            self.name: steps[:-1]
-            if self._settings.get("enable-policy", "").lower() == "always"
-            else steps
-        }
+        if self._settings.get("enable-policy", "").lower() == "always":
+            steps = steps[:-1]  # the last step allows a pod that no policy selects
+        return {self.name: steps}
 
     def _compile(self, obj: Object, direction: Direction) -> list[CompiledPolicy]:
         """The agent rejects an invalid policy as a whole, and may go on enforcing an earlier version of it."""
@@ -313,7 +311,8 @@ class Cilium(NetworkPlugin):
         if not isinstance(atom, Comparison):
             return None
 
-        end, (source, _, key) = atom.variable.end, atom.variable.key.rpartition(":")
+        end = atom.variable.end
+        source, _, key = atom.variable.key.rpartition(":")
         if source not in {"", "k8s", "any"} or not self._is_kept(key):
             return False
         if key == CLUSTER:

@@ -50,13 +50,11 @@ def _siblings(obj: Object, scope: Scope, kind: tuple[str, str]) -> dict[str, Obj
 
 
 def _argument(control_plane: Object, name: str) -> str:
+    """Returns an extra argument of the API server. ``extraArgs`` is a mapping, or a list of names and values."""
     arguments = value_at(control_plane, f"{_KUBEADM}.apiServer.extraArgs") or {}
-    by_name = (
-        arguments
-        if isinstance(arguments, dict)
-        else {entry["name"]: entry.get("value") for entry in arguments}
-    )
-    return str(by_name.get(name) or "")
+    if not isinstance(arguments, dict):
+        arguments = {entry["name"]: entry.get("value") for entry in arguments}
+    return str(arguments.get(name) or "")
 
 
 def _minor(version: str | None) -> int:
@@ -86,11 +84,9 @@ def covers(health_check: Object, workers: Object) -> bool:
 @lint_rule(NOT_CONFINED, kinds=[CLUSTER])
 def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
     for path in ("spec.controlPlaneRef", "spec.infrastructureRef"):
+        ours = [value_at(cluster, f"{path}.kind"), value_at(cluster, f"{path}.name")]
         for other in _siblings(cluster, scope, CLUSTER).values():
-            ours, theirs = (
-                [value_at(obj, f"{path}.{key}") for key in ("kind", "name")]
-                for obj in (cluster, other)
-            )
+            theirs = [value_at(other, f"{path}.kind"), value_at(other, f"{path}.name")]
             if other is not cluster and all(ours) and ours == theirs:
                 message = f"Cluster {name_of(other)} refers to the same {' '.join(ours)}"
                 yield NOT_CONFINED.failed(

@@ -85,16 +85,20 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _requires_spot(pod_spec: Object) -> bool:
-    """A node must match one of the terms, so each of them must ask for spot nodes."""
-    terms = value_at(
-        pod_spec,
-        "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms",
-    )
+    """Returns whether a pod can run only on spot nodes."""
+    affinity = "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"
+    terms = value_at(pod_spec, f"{affinity}.nodeSelectorTerms")
+    # A node must match one of the terms, so each of them must ask for spot nodes.
+    if terms and all(map(_asks_for_spot, terms)):
+        return True
+
+    selector = pod_spec.get("nodeSelector") or {}
+    return bool(SPOT_LABELS.items() & selector.items())
+
+
+def _asks_for_spot(term: Object) -> bool:
     spot = [{"key": key, "operator": "In", "values": [value]} for key, value in SPOT_LABELS.items()]
-    by_affinity = terms and all(
-        any(rule in spot for rule in term.get("matchExpressions") or []) for term in terms
-    )
-    return bool(by_affinity or SPOT_LABELS.items() & (pod_spec.get("nodeSelector") or {}).items())
+    return any(expression in spot for expression in term.get("matchExpressions") or [])
 
 
 @lint_rule(ONLY_SPOT, kinds=[("apps", "Deployment"), ("apps", "StatefulSet")])

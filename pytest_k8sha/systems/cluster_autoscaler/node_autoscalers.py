@@ -36,12 +36,13 @@ class NodeGroup:
 
 def node_groups(config_maps: Iterable[Mapping[str, Any]]) -> list[NodeGroup]:
     """Returns the node groups from the status ConfigMap; empty if no Cluster Autoscaler reports its status."""
-    return [
-        NodeGroup(int(size), int(max_size))
-        for config_map in config_maps
-        if config_map["metadata"]["name"] == STATUS
-        for size, max_size in _SIZES.findall((config_map.get("data") or {}).get("status") or "")
-    ]
+    groups = []
+    for config_map in config_maps:
+        if config_map["metadata"]["name"] == STATUS:
+            status = (config_map.get("data") or {}).get("status") or ""
+            for size, max_size in _SIZES.findall(status):
+                groups.append(NodeGroup(int(size), int(max_size)))
+    return groups
 
 
 class ClusterAutoscaler(NodeAutoscaler):
@@ -62,11 +63,8 @@ class ClusterAutoscaler(NodeAutoscaler):
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:  # noqa: ARG002
         groups = [group for group in self.groups if group.can_grow]
         if not groups:
-            return Growth(
-                reason="the node groups of Cluster Autoscaler are at their maxSize"
-                if self.groups
-                else ""
-            )
+            reason = "the node groups of Cluster Autoscaler are at their maxSize"
+            return Growth(reason=reason if self.groups else "")
 
         if key != HOST:
             # Non-empty groups are assumed to cover their topology domains already.
@@ -81,10 +79,16 @@ class ClusterAutoscaler(NodeAutoscaler):
             taints.admits(node, tolerations) and node_affinity.matches(pod, node)
             for node in workers
         ]
-        # It is not known which group a node belongs to, so this must hold for every assignment.
-        all_managed = sum(group.size for group in self.groups) >= len(workers)
-        may_add = key == HOST and any(accepted) and spare
-        if may_add and (sum(spare) if all(accepted) else all_managed * min(spare)) >= needed:
+        if not (key == HOST and any(accepted) and spare):
+            is_certain = False
+        elif all(accepted):
+            is_certain = sum(spare) >= needed
+        else:
+            # It is not known which group a node belongs to, so this must hold for every assignment.
+            all_managed = sum(group.size for group in self.groups) >= len(workers)
+            is_certain = (min(spare) if all_managed else 0) >= needed
+
+        if is_certain:
             return Growth(needed, "Cluster Autoscaler can add a node")
         if sum(group.max_size - group.size for group in groups) < needed:
             return Growth(

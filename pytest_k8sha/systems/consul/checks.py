@@ -76,14 +76,11 @@ def check_wildcard(intentions: Object) -> Iterator[Problem]:
     """
     for index, source in enumerate(intentions["spec"].get("sources") or ()):
         destination = intentions["spec"].get("destination") or {}
-        is_one_namespace = (
-            source.get("namespace") == destination.get("namespace") not in {None, "*", "default"}
-        )
-        allows_all = (destination.get("name"), source.get("name"), source.get("action")) == (
-            "*",
-            "*",
-            "allow",
-        )
+        namespace = source.get("namespace")
+        is_named = namespace not in {None, "*", "default"}
+        is_one_namespace = is_named and namespace == destination.get("namespace")
+        are_wildcards = source.get("name") == "*" and destination.get("name") == "*"
+        allows_all = are_wildcards and source.get("action") == "allow"
         if allows_all and not is_one_namespace:
             remedy = "allow the connections that are needed, and then change the action to deny"
             yield Problem(

@@ -76,13 +76,12 @@ def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object
 
 def _agents(scope: Scope) -> list[Object]:
     """Returns the JSON configurations of agents that turn the mesh on."""
-    texts = (
-        text for obj in scope.objects("", "ConfigMap") for text in (obj.get("data") or {}).values()
-    )
     agents = []
-    for text in (text for text in texts if '"connect"' in text and '"datacenter"' in text):
-        with suppress(ValueError, RecursionError):
-            agents.append(json.loads(text))
+    for config_map in scope.objects("", "ConfigMap"):
+        for text in (config_map.get("data") or {}).values():
+            if '"connect"' in text and '"datacenter"' in text:
+                with suppress(ValueError, RecursionError):
+                    agents.append(json.loads(text))
 
     return [agent for agent in agents if value_at(agent, "connect.enabled")]
 

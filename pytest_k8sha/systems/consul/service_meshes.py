@@ -33,18 +33,16 @@ def _list(cluster: Cluster, kind: str) -> list[Object]:
 
 
 def _require_unique_name(service: MeshService) -> None:
-    """Without mirrored namespaces, all services of a datacenter share their names, also with those outside Kubernetes.
-    The trial's pods would then serve the requests of a user's service with the same name."""
-    pods = (
-        obj["spec"]["template"]["spec"]
-        for obj in service.cluster.snapshot.of_kind("apps", "Deployment")
-    )
-    is_mirrored = any(
-        MIRRORING in text
-        for pod in pods
-        for c in pod["containers"]
-        for text in c.get("command") or ()
-    )
+    """Raises `NotEvaluated` if the experiment's pods could get the requests of a user's service with the same name.
+
+    Without mirrored namespaces, all services of a datacenter share their names, also with those outside Kubernetes.
+    """
+    commands: list[str] = []
+    for deployment in service.cluster.snapshot.of_kind("apps", "Deployment"):
+        for container in deployment["spec"]["template"]["spec"]["containers"]:
+            commands += container.get("command") or ()
+
+    is_mirrored = any(MIRRORING in text for text in commands)
     if service.name == SERVER and not is_mirrored:
         raise NotEvaluated(
             f"Consul does not mirror namespaces here, so the trial's name {SERVER!r} may be in use"

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import combinations, product
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.errors import SystemAbsent
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
@@ -28,6 +28,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.external_dns.records import Controller, Record
 
 ABSENT = "no Deployment runs external-dns"
+_ZONE_FLAGS = (
+    "provider",
+    "zone-id-filter",
+    "aws-zone-type",
+    "google-project",
+    "azure-resource-group",
+)
+"""Two controllers with different values for one of these flags write to different zones."""
 
 _check = partial(check, impact="observe", controls=NETWORK_CONTROLS)
 
@@ -42,21 +50,20 @@ class Publisher:
 
     def may_share_zones(self, other: Publisher) -> bool:
         """Whether the flags of two controllers leave it open that they write to the same zone."""
-        for flag in (
-            "provider",
-            "zone-id-filter",
-            "aws-zone-type",
-            "google-project",
-            "azure-resource-group",
-        ):
-            first, second = ({*publisher.controller.values(flag)} for publisher in (self, other))
-            if first and second and first.isdisjoint(second):
+        if self.cluster == other.cluster:
+            return False
+
+        for flag in _ZONE_FLAGS:
+            ours = set(self.controller.values(flag))
+            theirs = set(other.controller.values(flag))
+            if ours and theirs and ours.isdisjoint(theirs):
                 return False
 
-        first = {*self.controller.domains}
-        second = {*other.controller.domains}
-        is_nested = any(records.is_in(a, b) or records.is_in(b, a) for a in first for b in second)
-        return self.cluster != other.cluster and (is_nested or not (first and second))
+        if not (self.controller.domains and other.controller.domains):
+            return True
+
+        pairs = product(self.controller.domains, other.controller.domains)
+        return any(records.is_in(a, b) or records.is_in(b, a) for a, b in pairs)
 
 
 def _scope(cluster: Cluster) -> Scope:
@@ -187,46 +194,57 @@ def _is_same_name(first: Record, second: Record) -> bool:
 def _judge_owners(
     judge: Judge, first: Controller, second: Controller, clusters: str, *, shares_names: bool
 ) -> None:
-    flags = {"txt-owner-id": "default", "txt-prefix": "", "txt-suffix": "", "registry": "txt"}
-    owner, other = (
-        [c.value(flag, default) for flag, default in flags.items()] for c in (first, second)
-    )
+    """Checks that neither of two controllers takes the records of the other for its own."""
+    ours = _ownership(first)
+    theirs = _ownership(second)
+    # A value with $( comes from a variable, and may be anything.
+    differs = any(a != b and "$(" not in a + b for a, b in zip(ours, theirs, strict=True))
     policies = [first.value("policy", "sync"), second.value("policy", "sync")]
-    name = ObjectRef.for_name(f"owner ids of {clusters}")
     deletes = "sync" in policies
-    if owner[-1] == "noop":
+    interferes = deletes or shares_names
+
+    name = ObjectRef.for_name(f"owner ids of {clusters}")
+    same = f"both are {ours.owner_id}"
+    if ours.registry == "noop":
         judge.skipped(name, "no registry is used")
-    elif "$(" in owner[0] + other[0]:
-        judge.inconclusive(
-            name, "an owner id comes from a variable that the Deployment does not show"
-        )
-    elif any(a != b and "$(" not in a + b for a, b in zip(owner, other, strict=True)):
-        judge.passed(name, f"{owner[0]} and {other[0]}")
-    elif not (deletes or shares_names or "$(" in "".join(policies)):
-        judge.passed(name, f"both are {owner[0]}, but they delete no record and share none")
-    elif owner != other or not (deletes or shares_names):
-        judge.inconclusive(
-            name,
-            f"both are {owner[0]}, and variables that a Deployment does not show may set other flags",
-        )
+    elif "$(" in ours.owner_id + theirs.owner_id:
+        reason = "an owner id comes from a variable that the Deployment does not show"
+        judge.inconclusive(name, reason)
+    elif differs:
+        judge.passed(name, f"{ours.owner_id} and {theirs.owner_id}")
+    elif not interferes and "$(" not in "".join(policies):
+        judge.passed(name, f"{same}, but they delete no record and share none")
+    elif ours != theirs or not interferes:
+        reason = f"{same}, and variables that a Deployment does not show may set other flags"
+        judge.inconclusive(name, reason)
     elif shares_names or (first.domains and second.domains):
-        effect = (
-            "deletes the records of the other"
-            if deletes
-            else "takes the records of the other for its own"
-        )
+        if deletes:
+            observation = f"{same}, so each deletes the records of the other"
+        else:
+            observation = f"{same}, so each takes the records of the other for its own"
         remedy = "set another --txt-owner-id in one cluster, and then change the owner in the TXT records of its names"
-        judge.failed(
-            name,
-            seen=f"both are {owner[0]}, so each {effect}",
-            remedy=remedy,
-            code="shared-owner-id",
-        )
+        judge.failed(name, seen=observation, remedy=remedy, code="shared-owner-id")
     else:
-        judge.inconclusive(
-            name,
-            f"both are {owner[0]}, and without --domain-filter it is unknown whether they share a zone",
-        )
+        reason = f"{same}, and without --domain-filter it is unknown whether they share a zone"
+        judge.inconclusive(name, reason)
+
+
+class _Ownership(NamedTuple):
+    """The flags by which a controller recognizes its own records."""
+
+    owner_id: str
+    prefix: str
+    suffix: str
+    registry: str
+
+
+def _ownership(controller: Controller) -> _Ownership:
+    return _Ownership(
+        controller.value("txt-owner-id", "default"),
+        controller.value("txt-prefix"),
+        controller.value("txt-suffix"),
+        controller.value("registry", "txt"),
+    )
 
 
 def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:

@@ -125,35 +125,44 @@ def _versions(record: Record) -> set[int]:
 
 @lint_rule(DNS_RECORD, kinds=SOURCES.values())
 def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
-    yield from (
-        mistake for record in records.records_of(obj) for mistake in record_mistakes(record)
-    )
+    """Checks the records that an object asks for, and that a controller reads its annotations."""
+    for record in records.records_of(obj):
+        yield from record_mistakes(record)
+
     at = FieldPath(obj, ("metadata", "annotations"))
     keys = [key for key in annotations_of(obj) if key.startswith((ALPHA_PREFIX, PREFIX))]
-    names = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
     for key in keys:
-        name = key.partition("/")[2]
-        if name not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
-            message = f"{name} is ignored"
-            remedy = f"write {near[0]}"
-            yield DNS_RECORD.failed(
-                f"unknown-annotation:{name}", at / key, message, remedy, "warning"
-            )
+        yield from _misspelled_annotation(key, at / key)
 
     controllers = records.controllers(scope) if keys else []
-    for record in records.records_of(obj) if controllers else ():
+    if not controllers:
+        return
+
+    for record in records.records_of(obj):
         if not any(controller.has_address(obj, record) for controller in controllers):
             message = f"{record.name} is not published, because the Service has only a cluster IP"
             remedy = "set the annotation target, or use the annotation internal-hostname to publish the cluster IP"
             yield DNS_RECORD.failed("no-address", record.location, message, remedy, "warning")
 
     prefixes = tuple(prefix for controller in controllers for prefix in controller.prefixes)
-    if prefixes and not any(key.startswith(prefixes) for key in annotations_of(obj)):
+    if not any(key.startswith(prefixes) for key in annotations_of(obj)):
         message = (
             f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
         )
         remedy = "add the annotations with that prefix; the default prefix changed in version 0.22"
         yield DNS_RECORD.failed("prefix-not-read", at / keys[0], message, remedy)
+
+
+def _misspelled_annotation(key: str, at: FieldPath) -> Iterator[Finding]:
+    known = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
+    name = key.partition("/")[2]
+    if name in known:
+        return
+
+    similar = get_close_matches(name, known, n=1, cutoff=0.85)
+    if similar:
+        code = f"unknown-annotation:{name}"
+        yield DNS_RECORD.failed(code, at, f"{name} is ignored", f"write {similar[0]}", "warning")
 
 
 @lint_rule(

@@ -39,7 +39,7 @@ REMEDY = (
 
 
 @dataclass(frozen=True)
-class _Trial:
+class _HostTest:
     """One kind in one namespace of a tenant, against the hosts of ``other``."""
 
     cluster: Cluster
@@ -171,68 +171,70 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
     judge = about_namespace(judge, tenant.namespace)
     for kind in (lists[name] for name in (*HOSTNAME_ROUTES, "ListenerSet") if name in lists):
         try:
-            _judge_kind(judge, _Trial(cluster, gateways, kind, tenant, other))
+            _judge_kind(judge, _HostTest(cluster, gateways, kind, tenant, other))
         except Inconclusive as error:
             judge.inconclusive(f"{tenant.namespace}: {kind.plural}", error.problem)
 
 
-def _judge_kind(judge: Judge, trial: _Trial) -> None:
-    tenant = trial.tenant
-    kind = trial.kind
+def _judge_kind(judge: Judge, test: _HostTest) -> None:
+    tenant = test.tenant
+    kind = test.kind
     routes = f"{tenant.namespace}: {kind.plural}"
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
         report_no_writer(judge, tenant, routes)
         return
 
-    for unreadable in trial.gateways.unreadable(*PARENTS):
+    for unreadable in test.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)
 
-    own_host, foreign_host = (
-        f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other)
-    )
-    isolation = trial.isolation(foreign_host)
+    own_host = f"app.{tenant.expects.domains[0]}"
+    foreign_host = f"app.{test.other.expects.domains[0]}"
+    isolation = test.isolation(foreign_host)
     if isolation:
         judge.passed(routes, isolation)
         return
 
     # A policy may check the parent, so the attempts reference the listener that would serve the host.
-    exposed = next(
-        filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))),
-        NO_GATEWAY,
-    )
-    resource = trial.cluster.resource(kind.api_version, kind.kind)
+    exposed: Object = NO_GATEWAY
+    for host in (foreign_host, *test.domain()):
+        parent = test.parent(tenant, host)
+        if parent:
+            exposed = parent
+            break
+
+    resource = test.cluster.resource(kind.api_version, kind.kind)
     created: list[Object] = []
     try:
-        created.append(resource.create(trial.manifest(trial.other, foreign_host)))
-        created.append(resource.create(trial.manifest(tenant, own_host)))
+        created.append(resource.create(test.manifest(test.other, foreign_host)))
+        created.append(resource.create(test.manifest(tenant, own_host)))
 
         def attempts(host: str, parent: Object) -> Iterator[Attempt]:
-            body = trial.manifest(tenant, host, parent)
+            body = test.manifest(tenant, host, parent)
             create = Attempt(f"create {kind.kind}", "POST", kind.path(tenant.namespace), body=body)
             if creates:
                 yield create
 
-            spec = (
-                body["spec"]
-                if host or kind.kind == "ListenerSet"
-                else {**body["spec"], "hostnames": None}
-            )
+            spec = body["spec"]
+            if not host and kind.kind != "ListenerSet":
+                # The patch must remove the host names that the route has.
+                spec = {**spec, "hostnames": None}
+
             path = kind.path(tenant.namespace, created[1]["metadata"]["name"])
             yield replace(
                 create, what=f"update {kind.kind}", method="PATCH", path=path, body={"spec": spec}
             )
 
-        control = next(attempts(own_host, trial.parent(tenant, own_host) or NO_GATEWAY))
+        control = next(attempts(own_host, test.parent(tenant, own_host) or NO_GATEWAY))
         if not positive_control(judge, persona.client, control, str(persona)):
             return
 
-        for violation, host in trial.violations(foreign_host):
+        for violation, host in test.violations(foreign_host):
             for attempt in attempts(host, exposed):
                 name = f"{tenant.namespace}: {attempt.what} {violation}"
                 refused(
                     judge,
-                    trial.cluster,
+                    test.cluster,
                     name,
                     attempt,
                     "",

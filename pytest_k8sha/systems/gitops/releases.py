@@ -36,53 +36,54 @@ def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
     name = obj["metadata"]["name"]
     namespace = str(spec.get("targetNamespace") or obj["metadata"]["namespace"])
     chart = (spec.get("chart") or {}).get("spec") or {}
-    if not chart or (path := _path(chart["sourceRef"], chart["chart"], objects)) is None:
+    path = _path(chart["sourceRef"], chart["chart"], objects) if chart else None
+    if path is None:
         return Release(namespace=namespace)
 
     values: list[Any] = [posixpath.relpath(file, path) for file in chart.get("valuesFiles") or []]
-    obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
     if chart.get("ignoreMissingValuesFiles"):
         values = [OptionalFile(file) for file in values]
 
+    obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
     for reference in spec.get("valuesFrom") or []:
         text = _data(reference, objects).get(reference.get("valuesKey", "values.yaml"))
         if text is None or reference.get("targetPath"):
             obstacle = "its HelmRelease has values that are not in the files"
-        values += [
-            document.root.plain() for document in tree.parse(text or "")[0] if document.root.entries
-        ]
+        values += _parse_values(text)
+    values.append(dict(spec.get("values") or {}))
 
-    name = spec.get("releaseName") or (
-        f"{namespace}-{name}" if spec.get("targetNamespace") else name
-    )
-    return Release(
-        path,
-        namespace,
-        str(name),
-        values=[*values, dict(spec.get("values") or {})],
-        obstacle=obstacle,
-    )
+    if spec.get("releaseName"):
+        name = spec["releaseName"]
+    elif spec.get("targetNamespace"):
+        name = f"{namespace}-{name}"
+
+    return Release(path, namespace, str(name), values=values, obstacle=obstacle)
+
+
+def _parse_values(text: str | None) -> list[Any]:
+    """Returns the Helm values in each YAML document of a text that has any."""
+    documents = tree.parse(text or "")[0]
+    return [document.root.plain() for document in documents if document.root.entries]
 
 
 def _application(obj: dict[str, Any], _: Objects) -> Release:
-    """Only follows a single source with options that `Release` has."""
+    """Returns what an Application deploys. Only follows a single source with options that `Release` has."""
     source = obj["spec"].get("source") or {}
     namespace = str(obj["spec"]["destination"].get("namespace") or "")
-    helm, kustomize, directory = (
-        source.get(key) or {} for key in ("helm", "kustomize", "directory")
-    )
+    helm = source.get("helm") or {}
+    kustomize = source.get("kustomize") or {}
+    directory = source.get("directory") or {}
+
     overlay = _overlay(kustomize, "replicas")
     path = posixpath.normpath(source.get("path") or ".")
     supported = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
     if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - supported:
         return Release(namespace=namespace)
 
-    inline = [
-        document.root.plain()
-        for document in tree.parse(helm.get("values") or "")[0]
-        if document.root.entries
-    ]
-    inline = [dict(helm["valuesObject"])] if "valuesObject" in helm else inline
+    inline = _parse_values(helm.get("values"))
+    if "valuesObject" in helm:
+        inline = [dict(helm["valuesObject"])]
+
     values = [*map(str, helm.get("valueFiles") or []), *inline]
     name = str(helm.get("releaseName") or obj["metadata"]["name"])
     is_recursive = bool(directory.get("recurse"))
@@ -119,29 +120,38 @@ def _path(reference: dict[str, Any], path: str, objects: Objects) -> str | None:
     path = posixpath.normpath(f"./{path}")
     name = reference["name"]
     if reference["kind"] == "ExternalArtifact":
-        artifacts = [
-            item
-            for generator in objects("ArtifactGenerator")
-            for item in generator["spec"]["artifacts"]
-        ]
-        for copy in (
-            copy for artifact in artifacts if artifact["name"] == name for copy in artifact["copy"]
-        ):
-            below = posixpath.relpath(path, copy["to"].partition("/")[2] or ".")
-            if not below.startswith(".."):
-                return posixpath.join(copy["from"].partition("/")[2].rstrip("*"), below)
+        origin = _origin_in_artifact(name, path, objects)
+        if origin is not None:
+            return origin
 
-    urls = {
-        _object("GitRepository", each, objects).get("spec", {}).get("url")
-        for each in (name, BOOTSTRAP)
-    }
-    # The host may be spelt for SSH or for HTTPS, so only the owner and the name are compared.
-    repositories = {
-        tuple(url.rstrip("/").removesuffix(".git").split("/")[-2:]) for url in urls if url
-    }
+    repositories = set()
+    for each in (name, BOOTSTRAP):
+        url = _object("GitRepository", each, objects).get("spec", {}).get("url")
+        if url:
+            # The host may be spelt for SSH or for HTTPS, so only the owner and the name are compared.
+            parts = url.rstrip("/").removesuffix(".git").split("/")
+            repositories.add(tuple(parts[-2:]))
+
     is_local = name == BOOTSTRAP or (path != "." and len(repositories) < 2)
     if reference["kind"] == "GitRepository" and is_local:
         return path
+    return None
+
+
+def _origin_in_artifact(name: str, path: str, objects: Objects) -> str | None:
+    """Returns from where an ArtifactGenerator copies a path into the artifact ``name``; None if none does."""
+    artifacts = []
+    for generator in objects("ArtifactGenerator"):
+        artifacts += generator["spec"]["artifacts"]
+
+    for artifact in artifacts:
+        if artifact["name"] != name:
+            continue
+
+        for copy in artifact["copy"]:
+            below = posixpath.relpath(path, copy["to"].partition("/")[2] or ".")
+            if not below.startswith(".."):
+                return posixpath.join(copy["from"].partition("/")[2].rstrip("*"), below)
     return None
 
 

@@ -255,9 +255,12 @@ class Arbiter:
         """Returns each member's percentage of the reads: by weight among those that are healthy, in sync and not
         drained, or else all to the active one."""
         active = self.memory.active
-        level = {self.memory.active, *self.memory.level} - {*self.memory.drained}
-        eligible = {n: w for n, w in weights.items() if w and n in level and not self.objection(n)}
-        return {
-            name: eligible.get(name, 0) if eligible else 100 * (name == active)
-            for name in self.names
-        }
+        in_sync = {active, *self.memory.level} - set(self.memory.drained)
+        eligible = {}
+        for name, weight in weights.items():
+            if weight and name in in_sync and not self.objection(name):
+                eligible[name] = weight
+
+        if eligible:
+            return {name: eligible.get(name, 0) for name in self.names}
+        return {name: 100 if name == active else 0 for name in self.names}

@@ -92,17 +92,16 @@ def _exempts_paths(rule: Object) -> bool:
 
 
 def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
-    domains = {
-        d
-        for c in mesh.settings
-        for d in (c.get("trustDomain", ""), *(c.get("trustDomainAliases") or []))
-    }
+    domains = {"cluster.local"}
+    for settings in mesh.settings:
+        domains.add(settings.get("trustDomain", ""))
+        domains.update(settings.get("trustDomainAliases") or [])
+
     for index, principal in enumerate(source.get("principals") or []):
         location = at / "principals" / index
         match = _PRINCIPAL.fullmatch(principal)
-        if principal.startswith(("spiffe://", "system:serviceaccount:")) or not {"/", "*", "$"} & {
-            *principal
-        }:
+        is_plain_name = {"/", "*", "$"}.isdisjoint(principal)
+        if is_plain_name or principal.startswith(("spiffe://", "system:serviceaccount:")):
             remedy = "write TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT, without spiffe://"
             yield NEVER_MATCHES.failed(
                 f"principal:{principal}", location, f"no caller is named {principal}", remedy
@@ -116,9 +115,8 @@ def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Findin
             remedy = "put the principals and the namespaces into separate sources"
             yield NEVER_MATCHES.failed(f"other-namespace:{principal}", location, message, remedy)
 
-        if match[1] not in {"cluster.local", *domains} and (
-            mesh.settings or "'cluster.local/" in str(at.obj["spec"])
-        ):
+        is_domain_known = mesh.settings or "'cluster.local/" in str(at.obj["spec"])
+        if is_domain_known and match[1] not in domains:
             message = (
                 f"{principal} matches only if a cluster has the trust domain {match[1]}: a principal does not name "
                 "the caller's cluster, and by default every cluster has cluster.local"

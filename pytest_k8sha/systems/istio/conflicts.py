@@ -76,10 +76,8 @@ def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
 
 def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str, str] | None:
     """Plain HTTP servers are merged, and TLS servers are distinguished by their hosts."""
-    if (
-        any(value_at(server, key) != value_at(rival, key) for key in ("port.number", "bind"))
-        or "port" not in server
-    ):
+    differs = any(value_at(server, key) != value_at(rival, key) for key in ("port.number", "bind"))
+    if differs or "port" not in server:
         return None
 
     protocols = {each["port"]["protocol"].upper() for each in (server, rival)}
@@ -91,7 +89,8 @@ def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str,
             f"has a {rival['port']['protocol']} server, so Istio drops one of the two",
         )
 
-    ours, theirs = ({host.rpartition("/")[2] for host in each["hosts"]} for each in (server, rival))
+    ours = {host.rpartition("/")[2] for host in server["hosts"]}
+    theirs = {host.rpartition("/")[2] for host in rival["hosts"]}
     shared = ours & theirs
     if shared:
         return (

@@ -198,13 +198,13 @@ class Istio(Mesh):
         included = annotations.get("traffic.sidecar.istio.io/includeInboundPorts", "*")
         excluded = annotations.get("traffic.sidecar.istio.io/excludeInboundPorts", "")
         interfaces = annotations.get("traffic.sidecar.istio.io/excludeInterfaces", "")
-        for arguments in (
-            each.get("args") or [] for each in containers(pod) if each["name"] == "istio-init"
-        ):
-            options = dict(pairwise(arguments))
-            included = options.get("-b", included)
-            excluded = options.get("-d", excluded)
-            interfaces = options.get("-c", interfaces)
+        # The options of the init container, which sets up the redirection, override the annotations.
+        for each in containers(pod):
+            if each["name"] == "istio-init":
+                options = dict(pairwise(each.get("args") or []))
+                included = options.get("-b", included)
+                excluded = options.get("-d", excluded)
+                interfaces = options.get("-c", interfaces)
 
         excluded = ",".join(port for port in excluded.split(",") if port.strip() not in OWN_PORTS)
         accepts_tunnel = labels_of(pod).get("networking.istio.io/tunnel") == "http"
@@ -309,6 +309,7 @@ class Istio(Mesh):
         return ""
 
     def _authorization(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> list[Step]:
+        """Returns the steps of the AuthorizationPolicies with these indexes: first those that deny."""
         not_http = any_of(
             tcp_ports(str(n)) for n, entry in self._view.service_ports(pod) if _is_not_http(entry)
         )
@@ -345,10 +346,9 @@ class Istio(Mesh):
         if any(_reads_request(step.when) for step in (*denials, *allowances)):
             denials.append(Step(negate(WELL_FORMED), "deny"))
 
-        return [
-            *denials,
-            *(allowances or [allow_all("no ALLOW policy of Istio selects the pod", default=True)]),
-        ]
+        if not allowances:
+            allowances.append(allow_all("no ALLOW policy of Istio selects the pod", default=True))
+        return [*denials, *allowances]
 
     def _read_rules(self, index: int, kind: Filter) -> list[Condition]:
         """Returns the condition of each rule, or a single one for a policy that has none or is not understood."""

@@ -158,14 +158,14 @@ def _require_one_mesh(first: Cluster, second: Cluster) -> None:
 
 
 def _ids(cluster: Cluster) -> set[str]:
-    pods = cluster.resource("v1", "Pod").list(labels="app=istiod")
-    variables = [
-        entry
-        for pod in pods
-        for container in pod["spec"]["containers"]
-        for entry in container.get("env", ())
-    ]
-    return {entry.get("value", "") for entry in variables if entry["name"] == "CLUSTER_ID"}
+    """Returns the cluster IDs that the pods of istiod are started with."""
+    ids = set()
+    for pod in cluster.resource("v1", "Pod").list(labels="app=istiod"):
+        for container in pod["spec"]["containers"]:
+            for variable in container.get("env", ()):
+                if variable["name"] == "CLUSTER_ID":
+                    ids.add(variable.get("value", ""))
+    return ids
 
 
 def _roots(cluster: Cluster) -> set[str]:
