@@ -28,7 +28,10 @@ POD_CONTROLLERS = {
 
 @dataclass(frozen=True)
 class Request:
-    """A write. ``resource`` may include a subresource; ``namespace`` is None for a cluster-scoped object."""
+    """A request that creates or updates an object, as admission sees it.
+
+    ``resource`` may include a subresource; ``namespace`` is None for a cluster-scoped object.
+    """
 
     operation: str
     group: str
@@ -73,10 +76,13 @@ class Request:
         return any(map(self._matches_resource, rule.get("resources") or []))
 
     def _matches_resource(self, pattern: str) -> bool:
-        """``*`` alone matches no subresource, and ``pods/*`` also matches ``pods``."""
+        """Whether an entry of a rule's ``resources`` matches the request.
+
+        ``*`` alone matches no subresource, and ``pods/*`` also matches ``pods``.
+        """
         resource, _, subresource = self.resource.partition("/")
-        first, _, second = pattern.partition("/")
-        return first in {resource, "*"} and second in {subresource, "*"}
+        pattern_resource, _, pattern_subresource = pattern.partition("/")
+        return pattern_resource in {resource, "*"} and pattern_subresource in {subresource, "*"}
 
     def variables(self) -> Object:
         """The CEL variables of the request, as far as they are known."""
@@ -107,6 +113,7 @@ _KINDS = {"pods": "Pod", "nodes": "Node", "leases": "Lease", "replicasets": "Rep
 
 
 def namespace_labels(namespace: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the labels of a namespace, with the name label that the API server adds to each."""
     return {NAME_LABEL: namespace["metadata"]["name"], **labels_of(namespace)}
 
 

@@ -108,9 +108,10 @@ def _judge_autoscaler(
         problems.append(idle)
 
     source = scale_to_zero.source_of(scaler)
-    obj = source.read(inventory.indexes) if source else None
-    if source and obj:
-        problems += source.generator.problems(obj)
+    # The custom resource that generates an autoscaler can have problems that the status hides.
+    resource = source.read(inventory.indexes) if source else None
+    if source and resource:
+        problems += source.generator.problems(resource)
 
     if not problems:
         reason = scale_to_zero.unread_minimum(inventory.indexes, scaler)
@@ -155,6 +156,7 @@ def _shared_target_problems(scaler: Object, competing: list[str]) -> Iterator[Fi
 
 
 def _target(scaler: Object) -> tuple[str, ...]:
+    """Returns the namespace, kind and name of the object that an autoscaler scales."""
     target = (scaler.get("spec") or {}).get("scaleTargetRef") or {}
     return scaler["metadata"].get("namespace", ""), target.get("kind", ""), target.get("name", "")
 
@@ -178,6 +180,7 @@ def _failed_condition(scaler: Object, *, real: bool) -> Object | None:
     conditions: list[Object] = (scaler.get("status") or {}).get("conditions") or []
     for condition in conditions:
         is_false = condition["type"] in required and condition["status"] == "False"
+        # The controller reports ScalingDisabled for a target with 0 replicas.
         if is_false and condition.get("reason") != "ScalingDisabled":
             return condition
     return None
@@ -321,8 +324,11 @@ def _containers(inventory: Inventory, workload: Workload) -> list[Object]:
 
 
 def _measured(spec: Mapping[str, Any]) -> set[tuple[str, str]]:
-    """Returns the resources whose utilization is measured, each with its container; empty for the entire pod. Without
-    metrics the API server defaults to 80% CPU."""
+    """Returns the resources whose utilization is measured, as pairs of resource and container.
+
+    The container is empty for the entire pod. Without metrics, the API server defaults to 80%
+    CPU.
+    """
     if not spec.get("metrics"):
         return {("cpu", "")}
     sources = (

@@ -30,14 +30,10 @@ def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:
 def bound_field(budget: Mapping[str, Any]) -> str:
     """Returns the path of the field that limits evictions; ``spec`` if the budget has none."""
     spec = budget.get("spec") or {}
-    return next(
-        (
-            f"spec.{name}"
-            for name in ("maxUnavailable", "minAvailable")
-            if spec.get(name) is not None
-        ),
-        "spec",
-    )
+    for name in ("maxUnavailable", "minAvailable"):
+        if spec.get(name) is not None:
+            return f"spec.{name}"
+    return "spec"
 
 
 def bound(budget: Mapping[str, Any]) -> str:

@@ -214,6 +214,7 @@ def _unmanaged_owners(inventory: Inventory) -> dict[str, dict[ObjectRef, None]]:
 
 
 def _judge_budget(inventory: Inventory, budget: Object, owners: list[ObjectRef]) -> Finding:
+    """Judges one budget. ``owners`` own those of its pods that belong to no workload."""
     workloads = inventory.selected_by(budget)
     if not workloads and not owners:
         job = _selected_job(inventory, budget, running=True)
@@ -253,6 +254,7 @@ def _judge_by_replicas(inventory: Inventory, budget: Object) -> Finding:
     if selected > stay:
         return result
 
+    # The budget blocks every eviction. The remaining cases decide whether that stops a drain.
     handling = drain_handling(inventory, budget)
     if handling:
         reason = f"{result.seen} by eviction alone; {handling}"

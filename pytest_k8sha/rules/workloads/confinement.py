@@ -24,7 +24,11 @@ POD = "spec.template.spec"
 
 @dataclass(frozen=True)
 class Confinement:
-    """``scalable``: the cause is only that no other node exists now, and an autoscaler can add one."""
+    """A cause that keeps all replicas of a workload on one node or in one zone, with its remedy.
+
+    ``scalable`` is true if the cause is only that no other node exists now, and an autoscaler
+    can add one.
+    """
 
     code: str
     reason: str
@@ -78,12 +82,13 @@ def _by_node_name(_: Topology, workload: Workload, __: str) -> Confinement | Non
 
 
 def _by_selector(topology: Topology, workload: Workload, key: str) -> Confinement | None:
-    """The selector itself names one domain, so this needs no nodes."""
+    """Finds a node selector or affinity that names a single domain. This needs no list of nodes."""
     specs = topology.specs(workload)
     for keys in (equivalent_keys(key), NODE_KEYS):
         values = {node_affinity.only_value(spec, keys) for spec in specs}
         if len(values) == 1 and values != {""}:
             selectors = node_affinity.describe(specs[0])
+            # Report the node affinity if the nodeSelector alone is not the cause.
             if not node_affinity.only_value({"nodeSelector": specs[0].get("nodeSelector")}, keys):
                 selectors.pop("nodeSelector", None)
             field, text = next(iter(selectors.items()))
@@ -94,6 +99,7 @@ def _by_selector(topology: Topology, workload: Workload, key: str) -> Confinemen
 
 
 def _by_volumes(topology: Topology, workload: Workload, key: str) -> Confinement | None:
+    """Finds that each pod has a volume that ties it to the same domain."""
     ties = list(topology.ties(workload, key).values())
     domains = {tie.domain for tie in ties}
     if len(domains) != 1 or len(ties) < len(topology.inventory.pods_of(workload)):
@@ -109,6 +115,7 @@ def _by_volumes(topology: Topology, workload: Workload, key: str) -> Confinement
 
 
 def _by_shared_claim(topology: Topology, workload: Workload, _: str) -> Confinement | None:
+    """Finds a claim that all replicas mount, and that attaches to only one node."""
     # The template is that of only one of its pods, and the others may have their own claims.
     if workload.derived or workload.controllers:
         return None
@@ -157,6 +164,7 @@ def _by_nodes(topology: Topology, workload: Workload, key: str) -> Confinement |
     domain = PLACES[key]
     where = " in another zone" if key == ZONE else ""
     selectors = node_affinity.describe(specs[0])
+    # If ignoring taints adds no domain, the selectors are the cause. Otherwise the taints are.
     if selectors and len(topology.domains(specs, key, taints=False)) == 1:
         field = f"{POD}.{next(iter(selectors))}"
         code = "node-selector"

@@ -69,7 +69,7 @@ def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
 
 
 def _backend_problem(service: Object | None, backend: Object) -> tuple[str, str] | None:
-    """The cause code and the message."""
+    """Returns the cause code and the message if a backend's Service or port is missing, else None."""
     name = backend["name"]
     port = backend.get("port") or {}
     # An action of the AWS Load Balancer Controller, such as a redirect.

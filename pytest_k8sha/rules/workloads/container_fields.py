@@ -35,11 +35,13 @@ def injected_containers(inventory: Inventory, workload: Workload) -> list[Object
 
 
 def skip_placeholder(workload: Workload, container: Object) -> Finding:
+    """Returns the finding for a container whose real settings only a webhook knows."""
     reason = f"a webhook completes this container (image: {container.get('image')}), and no pod shows the result"
     return Finding.skipped(f"{workload} container {container.get('name')}", reason, about=workload)
 
 
 def injector_remedy(container: Object, change: str) -> str:
+    """Directs a change to the webhook that injects a container, since the workload does not declare it."""
     return f"{change} in the configuration of the webhook that injects container {container.get('name')}"
 
 

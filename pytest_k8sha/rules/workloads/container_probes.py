@@ -39,7 +39,10 @@ TIME_TO_START = 30
 
 
 def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder: Object) -> Finding:
-    """The gateway of a mesh has no liveness probe by design: its agent exits when the proxy does."""
+    """Judges the readiness probe of a container that a webhook completes.
+
+    The gateway of a mesh has no liveness probe by design: its agent exits when the proxy does.
+    """
     injected = injected_containers(inventory, workload)
     container = next((c for c in injected if c["name"] == placeholder["name"]), placeholder)
     if is_placeholder(container):
@@ -109,7 +112,11 @@ def _judge_probes(workload: Workload, container: Object, sidecars: list[Object])
 
 
 def _missing_probes(container: Object) -> list[str]:
-    """A startup probe is needed only if the liveness probe would otherwise restart the container early."""
+    """Returns the names of the required probes that a container lacks.
+
+    A startup probe is needed only if the liveness probe would otherwise restart the container
+    early.
+    """
     required = ["readinessProbe", "livenessProbe"]
     liveness = container.get("livenessProbe")
     if liveness:
@@ -223,12 +230,14 @@ def _failure_seconds(probe: Mapping[str, Any]) -> int:
 
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:
-    """Only delays restarts. What a missing readiness or liveness probe should check is a decision."""
-    workload = (
-        planner.workload(result)
-        if result.code in {"missing-probe:startupProbe", _IDENTICAL}
-        else None
-    )
+    """Adds a startup probe, or makes the liveness probe fail later.
+
+    Only delays restarts. What a missing readiness or liveness probe should check is a decision.
+    """
+    if result.code not in {"missing-probe:startupProbe", _IDENTICAL}:
+        return None
+
+    workload = planner.workload(result)
     container = rollouts.container_of(workload, result) if workload else None
     if workload is None or container is None or not rollouts.is_safe(planner, workload):
         return None

@@ -54,6 +54,7 @@ def drain_commands() -> Mapping[str, str]:
 
 @cache
 def _sleep_pattern() -> re.Pattern[str]:
+    """Matches ``sleep 10``, ``sleep 1.5m`` and the known commands that wait like them."""
     commands = "|".join(
         [r"\bsleep\s+", *filter(None, (rule.sleep_command for rule in GRACEFUL_SHUTDOWNS))]
     )
@@ -84,24 +85,17 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
         grace = DEFAULT_GRACE if grace is None else int(grace)
         no_delay = _needs_no_delay(inventory, workload)
         # A native sidecar stops after the main containers, so the main containers must wait.
-        serving = [
-            c for c in inventory.serving(workload) if c in workload.containers
-        ] or workload.default_containers
-        for container in serving:
+        serving = [c for c in inventory.serving(workload) if c in workload.containers]
+        for container in serving or workload.default_containers:
             result = _check_container(workload, container, grace)
             hook = (container.get("lifecycle") or {}).get("preStop")
-            if not result.is_passed and not hook and is_placeholder(container):
+            lacks_hook = not result.is_passed and not hook
+            if lacks_hook and is_placeholder(container):
                 reason = injectors.by_placeholder_image()[container["image"]].shutdown
                 result = Finding.skipped(result.subject, reason, about=workload)
-            elif (
-                not result.is_passed
-                and not hook
-                and workload.derived
-                and not custom_kinds.of(workload)
-            ):
-                result = Finding.skipped(
-                    result.subject, "its operator decides how the pods shut down", about=workload
-                )
+            elif lacks_hook and workload.derived and not custom_kinds.of(workload):
+                reason = "its operator decides how the pods shut down"
+                result = Finding.skipped(result.subject, reason, about=workload)
             elif not result.is_passed and result.code != "grace-period-too-short" and no_delay:
                 result = Finding.not_applicable(result.subject, no_delay, about=workload)
             yield result
@@ -149,6 +143,7 @@ def check_shutdown(inventory: Inventory, judge: Judge) -> None:
 
 
 def _check_container(workload: Workload, container: Object, grace: int) -> Finding:
+    """Judges whether a container delays its shutdown, and for less than the ``grace`` period."""
     name = Subject(f"{workload} container {container.get('name')}", workload)
     rule = "a container that serves waits in preStop until requests stop arriving, and then has time to finish"
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
@@ -243,6 +238,7 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
         # Only a hook that does nothing may be replaced.
         hook = value_at(container, "lifecycle.preStop") or {}
         command = " ".join(value_at(hook, "exec.command") or [])
+        # The pattern matches "sleep 0" and "/bin/sh -c sleep 0s".
         if command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command):
             return None
 
@@ -258,7 +254,11 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
 
 
 def _grace_period_for(workload: Workload) -> int:
-    """The program keeps the time to finish its requests that it has now, or gets the default if it has none."""
+    """Returns the terminationGracePeriodSeconds that a fix sets.
+
+    The program keeps the time to finish its requests that it has now, or gets the default if it
+    has none.
+    """
     # All containers of a pod share the grace period, so each of their fixes sets the same value.
     delays = []
     for container in workload.containers:

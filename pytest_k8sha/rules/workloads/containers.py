@@ -135,7 +135,9 @@ def check_resources(inventory: Inventory, judge: Judge) -> None:
 def _amount(resources: Mapping[str, Any], part: str, name: str) -> Any:
     # The API server defaults a missing request to the limit.
     amount = (resources.get(part) or {}).get(name)
-    return amount or ((resources.get("limits") or {}).get(name) if part == "requests" else None)
+    if amount or part != "requests":
+        return amount or None
+    return (resources.get("limits") or {}).get(name)
 
 
 @remedies.for_any_kind
@@ -201,4 +203,6 @@ def check_image_tags(inventory: Inventory, judge: Judge) -> None:
 def image_tag(image: str) -> str:
     """Returns the digest of an image reference, or else its tag, or else ``""``. A registry port is not a tag."""
     name, _, digest = image.partition("@")
-    return digest or name.rpartition("/")[2].partition(":")[2]
+    last_segment = name.rpartition("/")[2]
+    _, _, tag = last_segment.partition(":")
+    return digest or tag

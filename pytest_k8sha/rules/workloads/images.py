@@ -61,7 +61,7 @@ def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
     images = []
     reasons = set()
     for pod in pods:
-        for image, reason, message in _missing(pod):
+        for image, reason, message in _unpulled_images(pod):
             stuck.add(pod["metadata"]["name"])
             images.append(image)
             reasons.add(f"{reason} for {image}: {message}")
@@ -82,7 +82,7 @@ def _judge_pulls(owner: object, pods: list[Object]) -> Finding:
     )
 
 
-def _missing(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:
+def _unpulled_images(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:
     """Yields the image, reason and message of each container that is waiting for its image."""
     status = pod.get("status") or {}
     for container in [

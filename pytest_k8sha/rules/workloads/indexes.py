@@ -64,7 +64,8 @@ class Indexes:
         results = self.results[method]
         key = id(workload)
         if key not in results:
-            self._cached_workloads[key], results[key] = workload, method(owner, workload)
+            results[key] = method(owner, workload)
+            self._cached_workloads[key] = workload
 
         result: T = results[key]
         return result
@@ -117,16 +118,20 @@ class Indexes:
         return _by_namespace(self._inventory.limits)
 
     def service_selectors(self, namespace: str) -> SelectorIndex[Object]:
+        """Returns an index that finds the Services of a namespace that select given labels."""
         if namespace not in self._service_selectors:
             selectors = (
                 ((s.get("spec") or {}).get("selector"), s) for s in self.services[namespace]
             )
+            # A Service without a selector selects no pods, whereas an empty matchLabels selects
+            # all.
             self._service_selectors[namespace] = SelectorIndex(
                 ({"matchLabels": m}, s) for m, s in selectors if m
             )
         return self._service_selectors[namespace]
 
     def budget_selectors(self, namespace: str) -> SelectorIndex[Object]:
+        """Returns an index that finds the PodDisruptionBudgets of a namespace that select given labels."""
         if namespace not in self._budget_selectors:
             selectors = (
                 ((b.get("spec") or {}).get("selector"), b) for b in self.budgets[namespace]
@@ -135,6 +140,7 @@ class Indexes:
         return self._budget_selectors[namespace]
 
     def template_labels(self, namespace: str) -> LabelIndex[Workload]:
+        """Returns an index that finds the workloads of a namespace whose pod template a selector matches."""
         if namespace not in self._templates:
             self._templates[namespace] = LabelIndex(
                 (w.labels, w) for w in self.workloads[namespace]
@@ -142,6 +148,7 @@ class Indexes:
         return self._templates[namespace]
 
     def pod_labels(self, namespace: str) -> LabelIndex[Object]:
+        """Returns an index that finds the pods of a namespace that a selector matches."""
         if namespace not in self._pods:
             self._pods[namespace] = LabelIndex(
                 (labels_of(pod), pod) for pod in self.pods[namespace]
@@ -171,15 +178,19 @@ class Indexes:
 
     @cached_property
     def controlled_pods(self) -> defaultdict[Any, list[Object]]:
-        """The pods that are not being deleted, by the uid of their owner; a Deployment's are not its ReplicaSets'."""
-        above = {
+        """The pods that are not being deleted, by the uid of their owner.
+
+        The pods of a ReplicaSet that has a controller, such as a Deployment, are under that
+        controller's uid.
+        """
+        replica_set_owners = {
             r["metadata"].get("uid"): controller(r).get("uid") for r in self._inventory.replica_sets
         }
         groups: defaultdict[Any, list[Object]] = defaultdict(list)
         for pod in self._inventory.pods:
             if not pod["metadata"].get("deletionTimestamp"):
                 uid = owner_of(pod).get("uid")
-                groups[above.get(uid) or uid].append(pod)
+                groups[replica_set_owners.get(uid) or uid].append(pod)
         return groups
 
     @cached_property

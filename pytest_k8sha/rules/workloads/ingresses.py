@@ -90,6 +90,7 @@ def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:
 
 
 def classes(cluster: Cluster) -> dict[str, Object]:
+    """Returns the IngressClasses of a cluster by name."""
     return {
         k["metadata"]["name"]: k
         for k in cluster.snapshot.list("networking.k8s.io/v1", "IngressClass")
@@ -124,7 +125,10 @@ def _controller(kind: Object) -> str:
 
 
 def _retries_in(manifests: Manifests) -> Iterator[Finding]:
-    """The manifests rarely include the controller, so its settings are inferred from the Ingresses."""
+    """Applies `retries` to manifests.
+
+    The manifests rarely include the controller, so its settings are inferred from the Ingresses.
+    """
     ingresses = manifests.inventory.ingresses
     classes = manifests.inventory.objects("networking.k8s.io", "IngressClass")
     return retries(ingresses, infer(ingresses, {obj["metadata"]["name"]: obj for obj in classes}))
@@ -177,12 +181,12 @@ def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[F
         supported.check_retries for supported in INGRESS_CONTROLLERS if supported.check_retries
     ]
     for ingress in ingress_list:
-        result = next(filter(None, (rule(ingress, controllers) for rule in rules)), None)
-        if result:
-            yield result
+        for rule in rules:
+            result = rule(ingress, controllers)
+            if result:
+                yield result
+                break
         else:
             name = controller_of(ingress, controllers.kinds)
-            yield Finding.skipped(
-                ingress,
-                f"the retry settings of its controller ({name or 'no class'}) are not known",
-            )
+            reason = f"the retry settings of its controller ({name or 'no class'}) are not known"
+            yield Finding.skipped(ingress, reason)

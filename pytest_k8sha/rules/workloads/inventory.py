@@ -99,16 +99,7 @@ def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, s
     if "scale" not in kind.subresources:
         return None
     if kind.qualified not in paths:
-        definition = _optional(
-            cluster, f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{kind.qualified}"
-        )
-        version = next(
-            (v for v in value_at(definition, "spec.versions") or [] if v["name"] == kind.version),
-            None,
-        )
-        paths[kind.qualified] = (
-            value_at(version, "subresources.scale.specReplicasPath") or ""
-        ).lstrip(".")
+        paths[kind.qualified] = _replicas_path(cluster, kind.qualified, kind.version)
 
     path = paths[kind.qualified]
     if path:
@@ -124,6 +115,16 @@ def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, s
         return None
 
     return (int(value_at(scale, "spec.replicas") or 0), "the replica count")
+
+
+def _replicas_path(cluster: Cluster, name: str, version: str) -> str:
+    """Returns the ``specReplicasPath`` of a CustomResourceDefinition; empty if it is unknown."""
+    url = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}"
+    for served in value_at(_optional(cluster, url), "spec.versions") or []:
+        if served["name"] == version:
+            path: str = value_at(served, "subresources.scale.specReplicasPath") or ""
+            return path.lstrip(".")
+    return ""
 
 
 def _optional(cluster: Cluster, path: str) -> Any:
@@ -154,6 +155,7 @@ class _Forbidden:
 def _visible(
     cluster: Cluster, api_version: str, kind: str, keep: Callable[[Object], bool]
 ) -> list[Object]:
+    """Lists the objects that ``keep`` accepts. Returns a `_Forbidden` if the user may not list the kind."""
     try:
         return list(filter(keep, cluster.snapshot.list(api_version, kind)))
     except ApiError as error:
@@ -228,8 +230,11 @@ def settled(
 def current(
     cluster: Cluster, namespaces: Collection[str], waited: MutableMapping[str, int]
 ) -> Inventory:
-    """Like `settled` on the first call and after each fault, and like `read` while nothing has changed. ``waited``
-    stores the turn of each cluster's snapshot."""
+    """Reads the inventory, and waits for new workloads only if the cluster may have changed.
+
+    It acts like `settled` on the first call and after each fault, and otherwise like `read`.
+    ``waited`` stores the turn of each cluster's snapshot.
+    """
     reader = read if waited.get(cluster.name) == cluster.snapshot.turn else settled
     inventory = reader(cluster, namespaces)
     waited[cluster.name] = cluster.snapshot.turn
@@ -256,9 +261,9 @@ def _unsettled(inventory: Inventory) -> Iterable[str]:
         if not _is_new(workload.obj):
             continue
         if workload.builtin:
-            observed = status.get("observedGeneration", 0) >= workload.obj["metadata"].get(
-                "generation", 0
-            )
+            # The status describes an earlier spec until the controller has seen this generation.
+            generation = workload.obj["metadata"].get("generation", 0)
+            observed = status.get("observedGeneration", 0) >= generation
             ready = status.get("readyReplicas", 0) if observed else 0
         else:
             ready = sum(map(is_ready, inventory.pods_of(workload)))
@@ -278,7 +283,9 @@ def _unsettled(inventory: Inventory) -> Iterable[str]:
             and age(meta["creationTimestamp"]) > LATE_PODS
         )
         expected = sum(selected_replicas(inventory, budget, w) for w in matched)
-        expected = expected or status.get("desiredHealthy") or int(not matches_none)
+        expected = expected or status.get("desiredHealthy") or 0
+        if not expected and not matches_none:
+            expected = 1  # its first pod may still come
         if status.get("currentHealthy", 0) < expected:
             yield meta["name"]
 

@@ -7,10 +7,11 @@ from typing import Any
 
 
 def container_defaults(limit_ranges: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, str]]:
-    """``{"requests": {...}, "limits": {...}}``; the first LimitRange that has a value wins.
+    """Returns the defaults of a container, as ``{"requests": {...}, "limits": {...}}``.
 
-    The API server completes a manifest (``SetDefaults_LimitRangeItem``): the default limit is the maximum, and the
-    default request is the default limit, or else the minimum.
+    The first LimitRange that has a value wins. The API server completes a manifest
+    (``SetDefaults_LimitRangeItem``): the default limit is the maximum, and the default request
+    is the default limit, or else the minimum.
     """
     defaults: dict[str, dict[str, str]] = {"requests": {}, "limits": {}}
     for limit_range in limit_ranges:

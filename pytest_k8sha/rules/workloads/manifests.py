@@ -11,6 +11,7 @@ from pytest_k8sha.core.finding import Finding, Location
 if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory
 
+# The path of the pod template in each kind that is not a workload.
 _TEMPLATES = {"Pod": "", "Job": "spec.template.", "CronJob": "spec.jobTemplate.spec.template."}
 
 
@@ -45,12 +46,13 @@ def for_all_pods(
     yield from rule(manifests.inventory)
     for result in rule(manifests.other_pods):
         if result.object and result.object.kind in kinds:
-            texts = result.location.field, result.remedy
-            field, remedy = (
-                text.replace("spec.template.", _TEMPLATES[result.object.kind]) for text in texts
-            )
+            # The rule saw a spec.template. Name the path that the manifest really has.
+            template = _TEMPLATES[result.object.kind]
+            field = result.location.field.replace("spec.template.", template)
+            remedy = result.remedy.replace("spec.template.", template)
             yield replace(result, location=Location(field), remedy=remedy)
 
 
 def unknown_services(subject: object, namespace: str) -> Finding:
+    """Returns the finding for a subject whose Services may be in other manifests."""
     return Finding.inconclusive(subject, f"the manifests do not show all Services of {namespace}")

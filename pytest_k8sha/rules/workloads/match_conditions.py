@@ -19,6 +19,7 @@ from typing import Any
 LONGEST = 4096
 """The maximum length of an expression. The result of a longer one is unknown."""
 
+# String literals are matched first, so that an operator inside one stays as it is.
 _TOKEN = re.compile(r"""'[^'\\]*'|"[^"\\]*"|&&|\|\||!=|!|\s+""")
 _OPERATORS = {"&&": " and ", "||": " or ", "!": "~"}
 """``~`` binds as tightly as CEL's ``!``; ``not`` does not."""
@@ -79,6 +80,7 @@ def any_of(results: Iterable[bool | None]) -> bool | None:
 
 @lru_cache(maxsize=1024)
 def _parse(expression: str) -> ast.expr | None:
+    """Translates CEL to a Python syntax tree. Returns None for an expression that is not supported."""
     if len(expression) > LONGEST or "\\" in expression:
         return None
 
@@ -92,6 +94,7 @@ def _parse(expression: str) -> ast.expr | None:
 
 
 def _truth(node: ast.expr, variables: Mapping[str, Any]) -> bool | None:
+    """Returns the Boolean value of a node; None if it is unknown or of another type."""
     try:
         value = _value(node, variables)
     except (_UnknownError, LookupError, TypeError):
@@ -106,6 +109,7 @@ def _require(result: bool | None) -> bool:  # noqa: FBT001
 
 
 def _has(container: Any, key: Any) -> bool:
+    """Whether a map or list contains a key. A key that a `Partial` lacks is unknown, not absent."""
     if not isinstance(container, dict | list) or (
         isinstance(container, Partial) and key not in container
     ):
@@ -114,6 +118,7 @@ def _has(container: Any, key: Any) -> bool:
 
 
 def _value(node: ast.expr, variables: Mapping[str, Any]) -> Any:
+    """Evaluates a node. Raises `_UnknownError`, `LookupError` or `TypeError` if its value is unknown."""
     match node:
         case ast.Constant(value):
             return value
@@ -133,10 +138,10 @@ def _value(node: ast.expr, variables: Mapping[str, Any]) -> Any:
         case ast.Compare(left, [ast.In()], [right]):
             return _has(_value(right, variables), _value(left, variables))
         case ast.Compare(left, [ast.Eq() | ast.NotEq() as comparison], [right]):
-            return (_value(left, variables) == _value(right, variables)) is isinstance(
-                comparison, ast.Eq
-            )
+            is_equal = _value(left, variables) == _value(right, variables)
+            return is_equal if isinstance(comparison, ast.Eq) else not is_equal
         case ast.Compare(left, [order], [right]):
+            # int.__index__ raises TypeError for anything but an integer.
             return _ORDERS[type(order)](
                 *(int.__index__(_value(side, variables)) for side in (left, right))
             )
@@ -147,8 +152,10 @@ def _value(node: ast.expr, variables: Mapping[str, Any]) -> Any:
         ):
             items = _value(parent, variables)
             results = [_truth(predicate, {**variables, name: item}) for item in items]
-            results += [None] if isinstance(items, Partial) else []
-            return _require((all_of if macro == "all" else any_of)(results))
+            if isinstance(items, Partial):
+                results.append(None)  # for the keys that are not known
+            combine = all_of if macro == "all" else any_of
+            return _require(combine(results))
         case ast.Call(ast.Attribute(parent, function), [argument]):
             return _STRING_FUNCTIONS[function](
                 _value(parent, variables), _value(argument, variables)

@@ -59,6 +59,7 @@ class Inventory(Contents):
     """The workloads of some namespaces, the objects that affect their availability, and the relations between them."""
 
     def __setattr__(self, name: str, value: object) -> None:
+        # These cached properties are computed from the lists, so replacing a list invalidates them.
         for cached in ("indexes", "node_filters", "scalable", "_budget_workloads"):
             self.__dict__.pop(cached, None)
         super().__setattr__(name, value)
@@ -122,7 +123,9 @@ class Inventory(Contents):
         """Returns the Services that send requests to the workload, except those that only expose its metrics."""
         observed = self._observed_ports(workload)
         return [
-            s for s in self.services_of(workload) if not _targets(s) or not _targets(s) <= observed
+            s
+            for s in self.services_of(workload)
+            if not _target_ports(s) or not _target_ports(s) <= observed
         ]
 
     @_per_workload
@@ -131,17 +134,18 @@ class Inventory(Contents):
         observed: set[Any] = set()
         served: set[Any] = set()
         # An application such as order-metrics gives its own name to the Service for its clients.
-        is_namesake = _METRICS_SERVICE.search(workload.name) and not singletons.exemption(
-            workload.pod
-        )
+        has_metrics_name = _METRICS_SERVICE.search(workload.name)
+        is_namesake = has_metrics_name and not singletons.exemption(workload.pod)
         has_clients = is_namesake or may_keep_data(workload)
         for service in self.services_of(workload):
             for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not has_clients
             for port in value_at(service, "spec.ports") or []:
-                (observed if for_metrics or _is_monitoring_port(port) else served).add(
-                    _target(port)
-                )
+                if for_metrics or _is_monitoring_port(port):
+                    observed.add(_target_port(port))
+                else:
+                    served.add(_target_port(port))
 
+        # A Service may refer to a port by name or by number, so both get the same classification.
         for container in workload.containers:
             for port in container.get("ports") or []:
                 names = {port.get("containerPort"), port.get("name")} - {None}
@@ -221,18 +225,28 @@ class Inventory(Contents):
         """The containers and native sidecars of the workload's newest pod, including those that admission injected;
         those of the template if it has no pod."""
         pods = self.pods_of(workload)
-        spec = newest(pods).get("spec") or {} if pods else {}
-        return long_running(spec if spec.get("containers") else workload.pod)
+        if pods:
+            spec = newest(pods).get("spec") or {}
+            if spec.get("containers"):
+                return long_running(spec)
+        return long_running(workload.pod)
 
     @_per_workload
     def serving(self, workload: Workload) -> list[Object]:
-        """The template's containers and native sidecars behind a Service's target port, or else the containers that
-        declare a port, or else the default container. A probe of another sidecar therefore does not count."""
+        """Returns the containers of the template that answer requests.
+
+        These are the containers and native sidecars behind a Service's target port, or else the
+        containers that declare a port, or else the default container. A probe of another sidecar
+        therefore does not count.
+        """
         target_ports = {
-            target for service in self.services_of(workload) for target in _targets(service)
+            target for service in self.services_of(workload) for target in _target_ports(service)
         }
-        target_ports = target_ports - self._observed_ports(workload) or target_ports
-        reached = [c for c in long_running(workload.pod) if target_ports & _ports(c)]
+        # Ports for metrics count only if there are no others.
+        target_ports = (target_ports - self._observed_ports(workload)) or target_ports
+        reached = [
+            c for c in long_running(workload.pod) if target_ports & _port_names_and_numbers(c)
+        ]
         if reached:
             return reached
 
@@ -288,15 +302,15 @@ def _is_monitoring_port(port: Mapping[str, Any]) -> bool:
     return bool(OBSERVED.search(f"{port.get('name')} {port.get('targetPort')}"))
 
 
-def _target(port: Mapping[str, Any]) -> Any:
+def _target_port(port: Mapping[str, Any]) -> Any:
     return port.get("targetPort", port.get("port"))
 
 
-def _targets(service: Object) -> set[Any]:
-    return set(map(_target, value_at(service, "spec.ports") or []))
+def _target_ports(service: Object) -> set[Any]:
+    return set(map(_target_port, value_at(service, "spec.ports") or []))
 
 
-def _ports(container: Mapping[str, Any]) -> set[Any]:
+def _port_names_and_numbers(container: Mapping[str, Any]) -> set[Any]:
     return {
         port.get(key) for port in container.get("ports") or [] for key in ("containerPort", "name")
     } - {None}

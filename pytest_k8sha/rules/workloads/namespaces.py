@@ -27,9 +27,8 @@ def addon_namespaces() -> frozenset[str]:
 @cache
 def _managed() -> tuple[frozenset[str], tuple[str, ...]]:
     """Returns the names and the prefixes in `MANAGED_NAMESPACES`."""
-    return frozenset(MANAGED_NAMESPACES), tuple(
-        name[:-1] for name in MANAGED_NAMESPACES if name.endswith("*")
-    )
+    prefixes = tuple(name[:-1] for name in MANAGED_NAMESPACES if name.endswith("*"))
+    return frozenset(MANAGED_NAMESPACES), prefixes
 
 
 def is_managed(namespace: str) -> bool:

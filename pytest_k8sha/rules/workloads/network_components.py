@@ -103,11 +103,10 @@ class Replicas:
 def served(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[NetworkComponent]:
     """Returns the components whose add-on is on the cluster. A system may list one for each of its API groups."""
     groups = {kind.group for kind in cluster.client.discovery.preferred}
-    return list(
-        {
-            component.name: component for component in components if component.api_group in groups
-        }.values()
-    )
+    by_name = {
+        component.name: component for component in components if component.api_group in groups
+    }
+    return list(by_name.values())
 
 
 def replicas_of(cluster: Cluster, component: NetworkComponent) -> list[Replicas]:

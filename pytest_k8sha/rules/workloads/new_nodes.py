@@ -14,14 +14,18 @@ from pytest_k8sha.rules.workloads.node_autoscalers import NodeAutoscalers
 from pytest_k8sha.rules.workloads.objects import labels_of
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
+# A nodeSelectorTerm: requirements that a node must all meet.
 Term = list[Mapping[str, Any]]
 
+# The keys with which a pod's node affinity names individual nodes.
 _POD_PIN = re.compile(r"kubernetes\.io/hostname|metadata\.name")
 _VOLUME_PIN = re.compile(r"(.*[/.])?(node|host)-?(name|id)?|metadata\.name", re.IGNORECASE)
 """The drivers of local volumes identify a node with their own keys, such as ``topology.topolvm.io/node``."""
 
 
 class NewNodes:
+    """Finds out whether a pod that fits on no node could get a new node, or room on an existing one."""
+
     def __init__(self, inventory: Inventory) -> None:
         self.autoscalers = NodeAutoscalers(inventory)
         self._inventory = inventory
@@ -41,6 +45,7 @@ class NewNodes:
         if spec.get("nodeName") or not terms:
             return ""
 
+        # For each topology key, the pod for which an autoscaler must be able to add a domain.
         anywhere = {**spec, "nodeSelector": None, "affinity": None}
         needs = {HOST: anywhere}
         if all(terms):  # else one alternative has no requirements
@@ -70,6 +75,7 @@ class NewNodes:
         }
 
     def _has_zone(self, term: Term) -> bool:
+        """Whether an existing node is in a zone that meets the term."""
         return any(
             all(node_affinity.holds(rule, {ZONE: zone}) for rule in term) for zone in self._zones
         )
@@ -86,7 +92,12 @@ def _unpinned(spec: Object, pin: re.Pattern[str]) -> list[Term]:
 
 
 def _zone_rules(term: Term) -> Term:
-    """A CSI driver sets its topology labels after a node has joined, so a node pool decides only the zone."""
+    """Returns the requirements of a volume's term on the zone, with the standard label as their
+    key.
+
+    A CSI driver sets its topology labels after a node has joined, so a node pool decides only
+    the zone.
+    """
     return [
         {**rule, "key": ZONE}
         for rule in term

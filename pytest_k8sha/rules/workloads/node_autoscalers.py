@@ -92,6 +92,7 @@ class NodeAutoscaler(ABC):
         return False
 
     def annotated_pods(self, workload: Workload, key: str, value: str) -> list[Object]:
+        """Returns the pods of a workload whose annotation ``key`` has this value."""
         return [
             pod for pod in self.inventory.pods_of(workload) if annotations_of(pod).get(key) == value
         ]

@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class NodeBoundPods:
-    """``description`` tells the user why their loss is not reported."""
+    """One kind of pod that stays on its node.
+
+    ``description`` tells the user why their loss is not reported.
+    """
 
     matches: Callable[[Object], bool]
     description: str
@@ -30,6 +33,6 @@ NODE_BOUND_PODS: ExtensionPoint[NodeBoundPods] = ExtensionPoint(
 
 
 def kind_of(pod: Object) -> NodeBoundPods | None:
-    """If several entries match, one for a reservation takes precedence."""
+    """Returns the kind of node-bound pod that this is, or None. A kind that only reserves room wins."""
     matching = (kind for kind in NODE_BOUND_PODS if kind.matches(pod))
     return max(matching, key=lambda kind: kind.shrinking, default=None)

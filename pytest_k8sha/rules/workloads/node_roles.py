@@ -28,21 +28,22 @@ def runs_api_server(node: Mapping[str, Any]) -> bool:
 
 def runs_etcd(node: Mapping[str, Any]) -> bool:
     """Whether the Node object shows an etcd member. Talos runs one on each control plane node, without a pod."""
+    if labels_of(node).get(ETCD_ROLE, "false") != "false":
+        return True
+
     is_talos = str(value_at(node, "status.nodeInfo.osImage")).startswith("Talos")
-    return labels_of(node).get(ETCD_ROLE, "false") != "false" or (
-        is_talos and runs_api_server(node)
-    )
+    return is_talos and runs_api_server(node)
 
 
 def is_control_plane(node: Mapping[str, Any]) -> bool:
-    """Includes nodes that run only etcd."""
+    """Whether a node belongs to the control plane, even if it runs only etcd."""
     return runs_api_server(node) or runs_etcd(node)
 
 
 def is_static(pod: Mapping[str, Any]) -> bool:
-    return owner_of(pod).get("kind") == "Node" or "kubernetes.io/config.mirror" in annotations_of(
-        pod
-    )
+    """Whether this is the mirror of a pod that the kubelet runs from a file."""
+    is_mirror = "kubernetes.io/config.mirror" in annotations_of(pod)
+    return is_mirror or owner_of(pod).get("kind") == "Node"
 
 
 def component_of(pod: Mapping[str, Any]) -> str:

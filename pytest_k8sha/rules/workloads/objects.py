@@ -34,10 +34,11 @@ def newest(objects: list[Object]) -> Object:
 
 def budget_selects(budget: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a PodDisruptionBudget selects a pod, by the metadata of the pod."""
+    if budget["metadata"].get("namespace") != pod.get("namespace"):
+        return False
+
     selector = (budget.get("spec") or {}).get("selector")
-    return budget["metadata"].get("namespace") == pod.get("namespace") and selects(
-        selector, pod.get("labels") or {}
-    )
+    return selects(selector, pod.get("labels") or {})
 
 
 def age(moment: str) -> float:

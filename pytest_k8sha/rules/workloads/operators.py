@@ -100,25 +100,21 @@ def fields_of(obj: Mapping[str, Any]) -> Mapping[str, str]:
 def listed_pods(obj: Mapping[str, Any]) -> int | None:
     """Returns the number of pods that a resource lists one by one; None for any other object."""
     kind = kind_of(obj)
-    pods = next(
-        (
-            value_at(obj, entry.pod_lists[kind])
-            for entry in WORKLOAD_OPERATORS
-            if kind in entry.pod_lists
-        ),
-        None,
-    )
-    return len(pods) if pods else None
+    for operator in WORKLOAD_OPERATORS:
+        if kind in operator.pod_lists:
+            pods = value_at(obj, operator.pod_lists[kind])
+            return len(pods) if pods else None
+    return None
 
 
 def owner_by_labels(labels: Mapping[str, str]) -> Mapping[str, Any]:
     """Returns a reference to the owner of pods whose operator names it in a label, not in an owner reference."""
-    owners = (
-        operator.owner_by_labels(labels)
-        for operator in WORKLOAD_OPERATORS
-        if operator.owner_by_labels
-    )
-    return next(filter(None, owners), {})
+    for operator in WORKLOAD_OPERATORS:
+        if operator.owner_by_labels:
+            owner = operator.owner_by_labels(labels)
+            if owner:
+                return owner
+    return {}
 
 
 def is_temporary_label(key: str) -> bool:
@@ -127,20 +123,17 @@ def is_temporary_label(key: str) -> bool:
 
 
 def is_node_agent(owner: Mapping[str, Any]) -> bool:
+    """Whether the pods of this owner serve one node, and never move to another."""
     return any(kind_of(owner) in operator.node_agents for operator in WORKLOAD_OPERATORS)
 
 
 def drain_handling(owner: Mapping[str, Any]) -> str:
     """Describes how the owner of a PodDisruptionBudget moves the pods that it protects; empty if that is unknown."""
     kind = kind_of(owner)
-    return next(
-        (
-            entry.drain_handling[kind]
-            for entry in WORKLOAD_OPERATORS
-            if kind in entry.drain_handling
-        ),
-        "",
-    )
+    for operator in WORKLOAD_OPERATORS:
+        if kind in operator.drain_handling:
+            return operator.drain_handling[kind]
+    return ""
 
 
 def remedy_prefix(owner: Mapping[str, Any]) -> str:
@@ -154,9 +147,9 @@ def remedy_prefix(owner: Mapping[str, Any]) -> str:
 
 def scaled_to_zero(indexes: Indexes, workload: Workload) -> str:
     """Returns why an operator keeps a workload at 0 replicas; empty if none does."""
-    reasons = (
-        entry.scaled_to_zero(indexes, workload)
-        for entry in WORKLOAD_OPERATORS
-        if entry.scaled_to_zero
-    )
-    return next(filter(None, reasons), "")
+    for operator in WORKLOAD_OPERATORS:
+        if operator.scaled_to_zero:
+            reason = operator.scaled_to_zero(indexes, workload)
+            if reason:
+                return reason
+    return ""

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     Scale = tuple[int, str]
     """A replica count and the field that holds it."""
 
+# Matches the keys of labels that change with each update, such as pod-template-hash.
 _REVISION = re.compile("hash|revision")
 _FUNCTION = re.compile(r"component|role|shard|replset|/node-|^app$|^app\.kubernetes\.io/name$")
 """Matches the keys of labels that distinguish the functions of an operator's workloads."""
@@ -67,7 +68,7 @@ def complete(
     for owned in _by_owner(inventory, workload_uids, scale_of):
         workloads += _workloads(inventory, owned)
 
-    # else its indexes stay valid.
+    # A new inventory has to build its indexes again, so keep this one if nothing was added.
     if list(map(id, workloads)) != list(map(id, inventory.workloads)):
         inventory = replace(inventory, workloads=workloads)
 
@@ -140,6 +141,7 @@ def _by_owner(
         chain = _chain(by_uid, reference, namespace)
         if reference["kind"] in NO_SERVICE or not _runs_pods(reference):
             continue
+        # A known workload further up already stands for these pods.
         if any(obj["metadata"]["uid"] in workload_uids for obj in chain[1:]):
             continue
 
@@ -162,11 +164,13 @@ def _head_of(chain: list[Object], scale_of: Callable[[Object], Scale | None]) ->
 
 
 def _scale(obj: Object, scale_of: Callable[[Object], Scale | None]) -> Scale | None:
+    """Returns the replica count that an owner declares; None if it has none or could not be read."""
     if "spec" not in obj:
         return None
 
     path = "spec.replicas" if has_template(obj) else operators.fields_of(obj).get("replicas")
-    if path and isinstance(count := value_at(obj, path), int):
+    count = value_at(obj, path) if path else None
+    if path and isinstance(count, int):
         return count, path
     return scale_of(obj)
 

@@ -78,6 +78,7 @@ def find_rejection(
 
 
 def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
+    """Returns what a pod counts against a quota, by the resource names of ``spec.hard``."""
     usage = {"count/pods": Fraction(1)}
     if is_terminated(pod):
         return usage
@@ -85,6 +86,7 @@ def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
     usage["pods"] = Fraction(1)
     for name, value in pod_resources.requests(pod["spec"]).items():
         usage[f"requests.{name}"] = value
+        # "cpu" is short for "requests.cpu". An extended resource has no such short form.
         if "/" not in name:
             usage[name] = value
 
@@ -97,7 +99,12 @@ def _usage(pod: Mapping[str, Any]) -> pod_resources.Amounts:
 
 
 def _undeclared(hard: Iterable[str], spec: Mapping[str, Any]) -> str:
-    """A quota on CPU or memory requires the value in each container, unless the pod has pod-level resources."""
+    """Describes a request or limit that the quota requires and a container lacks; empty if there is
+    none.
+
+    A quota on CPU or memory requires the value in each container, unless the pod has pod-level
+    resources.
+    """
     if pod_resources.declared(spec, "requests"):
         return ""
 

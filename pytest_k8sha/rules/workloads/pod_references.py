@@ -52,10 +52,10 @@ def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
             for use in container.get(field) or ()
         )
         for source in container.get("envFrom") or ():
-            yield from _data(source, "Ref")
+            yield from _data_references(source, "Ref")
 
         for variable in container.get("env") or ():
-            yield from _data(variable.get("valueFrom") or {}, "KeyRef")
+            yield from _data_references(variable.get("valueFrom") or {}, "KeyRef")
 
     for volume in spec.get("volumes") or ():
         # The scheduler requires every claim, but the kubelet sets up only the volumes that a container uses.
@@ -64,12 +64,12 @@ def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
             (volume.get("persistentVolumeClaim") or {}).get("claimName", ""),
         )
         if volume.get("name") in mounted:
-            yield from _volume(volume)
+            yield from _volume_references(volume)
 
 
-def _volume(volume: Mapping[str, Any]) -> Iterator[Reference]:
+def _volume_references(volume: Mapping[str, Any]) -> Iterator[Reference]:
     for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
-        yield from _data(source, "")
+        yield from _data_references(source, "")
 
     for plugin in _VOLUMES_WITH_SECRET:
         if volume.get(plugin):
@@ -86,7 +86,12 @@ def _volume(volume: Mapping[str, Any]) -> Iterator[Reference]:
         )
 
 
-def _data(parent: Mapping[str, Any], suffix: str) -> Iterator[Reference]:
+def _data_references(parent: Mapping[str, Any], suffix: str) -> Iterator[Reference]:
+    """Yields the required ConfigMaps and Secrets that one source of data refers to.
+
+    ``suffix`` completes the name of the field: ``configMap`` in a volume, ``configMapRef`` in
+    ``envFrom``, and ``configMapKeyRef`` in ``valueFrom``.
+    """
     for kind, field in (("ConfigMap", "configMap"), ("Secret", "secret")):
         source = parent.get(field + suffix)
         if source and not source.get("optional"):

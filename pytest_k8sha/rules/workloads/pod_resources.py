@@ -43,6 +43,7 @@ def declared(container: Mapping[str, Any], field: str) -> Amounts:
 def requests(pod_spec: Mapping[str, Any]) -> Amounts:
     """The requests of a pod or template, with init containers, sidecars, pod-level resources and overhead."""
     pod_level = pod_spec.get("resources") or {}
+    # Later values win: a pod-level limit is only the default for a request that nobody sets.
     total = (
         amounts(pod_level.get("limits"))
         | _total(pod_spec, "requests")
@@ -74,6 +75,11 @@ def show(resource: str, value: Fraction) -> str:
 
 
 def _total(pod_spec: Mapping[str, Any], field: str) -> Amounts:
+    """Returns the most that the containers of a pod request, or are limited to, at any one time.
+
+    Sidecars and app containers run together, so they add up. Each other init container runs
+    alone, except for the sidecars that started before it.
+    """
     running: Amounts = {}
     peaks = []
     for container in pod_spec.get("initContainers") or ():

@@ -20,7 +20,11 @@ START = 60.0
 
 
 def ready_replicas(cluster: Cluster, deployment: Object) -> int:
-    """Waits for the pods of a new Deployment, as a run right after an installation must. Otherwise sends no request."""
+    """Returns the number of ready replicas of a Deployment.
+
+    Waits for the pods of a new Deployment, since a run may directly follow an installation.
+    Otherwise it sends no request.
+    """
     metadata = deployment["metadata"]
     desired = deployment["spec"].get("replicas", 1)
     ready: int = value_at(deployment, "status.readyReplicas") or 0

@@ -49,8 +49,7 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
 )
 def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     """The fix for a Deployment sets three replicas, or `minReplicas: 3`, and adds a budget and spread
-    constraints. There is no fix for a StatefulSet, a workload that keeps data, a controller that
-    may have to run alone, or a workload that an operator generates.
+    constraints. There is no fix for a workload that an operator generates.
 
     A workload is any object that owns running pods. Its replicas are counted as follows:
 
@@ -72,10 +71,12 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     - external-dns, `thanos compact`, kube-state-metrics and the Dex of Argo CD, which must not run
       twice.
 
-    - A database, cache or broker is recognized by its image or port. It is reported, but gets no
-      replica count as a remedy or patch. Nor does a pod that writes to a claim, or to an `emptyDir`
-      for data such as `/var/lib/grafana`. The remedy names the choices instead. If an operator's
-      resource has a replica count, the remedy names that field.
+    These workloads are reported, but get no fix:
+
+    - A database, cache or broker, which is recognized by its image or port, and a pod that writes
+      to a claim, or to an `emptyDir` for data such as `/var/lib/grafana`. The remedy names the
+      choices instead of a replica count. If an operator's resource has a replica count, the remedy
+      names that field.
     - A StatefulSet, an add-on's component, or a workload that is named as a controller, operator,
       scheduler or exporter gets no patch for a second replica, because that may need leader
       election. Ingress controllers, gateways, webhooks, CoreDNS, istiod and metrics-server do get
@@ -85,7 +86,7 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
 
 
 def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
-    """Skips workloads with one replica, which AVL-WRK-001 reports."""
+    """Applies the rule to manifests. Skips workloads with one replica, which AVL-WRK-001 reports."""
     inventory = manifests.inventory
     single = {
         str(w)
@@ -132,9 +133,11 @@ def _unjudged(
 ) -> Finding | None:
     """The result for a workload that needs no second replica, or whose number of replicas is unknown."""
     exemption = inventory.redundancy_exemption(workload)
-    if exemption and (
-        exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)
-    ):
+    # A workload only seems to be a worker if its Service is in other manifests.
+    if exemption == SINGLE_WORKER and manifests:
+        if not manifests.shows_services(workload.namespace):
+            exemption = ""
+    if exemption:
         return Finding.not_applicable(workload, exemption)
 
     reason = scale_to_zero.unread_minimum(
@@ -203,13 +206,15 @@ def _precondition(topology: Topology, workload: Workload, least: int) -> str:
 def _more_replicas(
     inventory: Inventory, workload: Workload, scaler: Object | None, least: int
 ) -> str:
+    """Returns the remedy that raises the replicas, in the object that decides their number."""
     count = "2 or more" if least == 2 else least
     if scaler is not None and (source := scale_to_zero.source_of(scaler)):
         remedy = f"set {source.minimum_field}: {count} in {source}"
     elif scaler is not None:
         remedy = remedies.for_object(scaler, f"set the autoscaler's spec.minReplicas: {count}")
     elif scaled := scale_to_zero.scaler_of(workload):
-        remedy = scaled[0].minimum_remedy.format(replicas=least)
+        system, _ = scaled
+        remedy = system.minimum_remedy.format(replicas=least)
     elif workload.operator:
         return remedies.for_workload(workload, f"set spec.replicas: {count}")
     else:

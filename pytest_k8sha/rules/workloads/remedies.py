@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 
+# Matches the fields that a remedy names: "spec.template.spec.containers[name=web].resources" (the
+# groups are the container and the field), "spec.template.spec.affinity" and "spec.replicas".
 _FIELD = re.compile(
     r"spec\.template\.spec\.((?:containers|initContainers)\[[^\]]*\]\.)?(\w+)|spec\.(replicas)\b"
 )
@@ -43,10 +45,11 @@ def for_workload(workload: Workload, remedy: str) -> str:
 
     def translate(match: re.Match[str]) -> str:
         container = match[1] or ""
-        name = match[2] or match[3]
+        _, pod_field, replicas = match.groups()
+        name = pod_field or replicas
         if name in fields and (not container or main in container):
             return fields[name]
-        if match[3]:
+        if replicas:
             return "the replica count"
         return f"the pods' {container}{name}"
 
@@ -71,6 +74,7 @@ def for_autoscaler(scaler: Object, remedy: str) -> str:
     for field, source_field in source.generator.fields.items():
         remedy = remedy.replace(field, source_field)
 
+    # Such a remedy changes the workload or a webhook, not the autoscaler.
     if "spec.template" in remedy or "webhook" in remedy:
         return remedy
     return f"in {source}, {remedy}"

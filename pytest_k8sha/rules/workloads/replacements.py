@@ -124,6 +124,7 @@ class _Replacement:
         """The assumptions of a passing result, in order and without duplicates."""
 
     def results(self) -> list[Finding]:
+        """Returns the findings of the workload. They begin with a pass if no obstacle was found."""
         workload = self._workload
         volumes = self._topology.volumes(workload)
 
@@ -138,12 +139,12 @@ class _Replacement:
             reason = "listing PersistentVolumeClaims or PersistentVolumes is forbidden, so its volumes were not checked"
             results.append(Finding.inconclusive(workload, reason))
 
-        if self._topology.nodes and not _has_open_result(results):
+        if self._topology.nodes and not _has_failed_or_inconclusive(results):
             results.extend(self._judge_together())
 
         # A replica that cannot leave its zone is only named. One that cannot leave its node is never replaced.
         is_skipped_for_nodes = any(result.subject == self._subject(HOST) for result in results)
-        if _has_open_result(results) or is_skipped_for_nodes:
+        if _has_failed_or_inconclusive(results) or is_skipped_for_nodes:
             return results
 
         observation = (
@@ -152,6 +153,7 @@ class _Replacement:
         return [Finding.passed(workload, "; ".join([observation, *self._notes])), *results]
 
     def _judge_term(self, term: Term) -> Finding | None:
+        """Returns None if this required term, taken alone, leaves room for a replacement."""
         # Without nodes, as in the linter, only a misspelt key is known to be on no node.
         is_on_no_node = not self._inventory.domains_by_node(term.key)
         if is_on_no_node and (_meant_key(term.key) or self._topology.nodes):
@@ -182,7 +184,14 @@ class _Replacement:
         return self._unless_added(failure, key, 1)
 
     def _judge_constraint(self, term: Term) -> Finding | None:
-        """In three cases the global minimum is 0 after a loss, so that each domain accepts only maxSkew replicas."""
+        """Judges whether a required topologySpreadConstraint leaves room after the loss of a
+        domain.
+
+        The scheduler lets a domain have maxSkew more pods than the emptiest one. In three cases
+        it takes that minimum to be 0, so that each domain accepts only maxSkew replicas: the
+        lost domain still counts (nodeTaintsPolicy: Ignore), an excluded domain counts
+        (nodeAffinityPolicy: Ignore), or fewer than minDomains remain.
+        """
         key = term.key
         skew = term.max_skew
         min_domains = term.min_domains
@@ -192,8 +201,8 @@ class _Replacement:
         if term.honors and min_domains == 1 and not counts_excluded:
             return None
 
-        left = len(self._inventory.room(self._workload, key)) - 1
-        missing = math.ceil(replicas / skew) - left
+        left = len(self._inventory.room(self._workload, key)) - 1  # the domains after the loss
+        missing = math.ceil(replicas / skew) - left  # with at most maxSkew replicas in each
         if missing <= 0:
             return None
 
@@ -421,7 +430,7 @@ class _Replacement:
         )
 
 
-def _has_open_result(results: list[Finding]) -> bool:
+def _has_failed_or_inconclusive(results: list[Finding]) -> bool:
     return any(result.is_failed or result.is_inconclusive for result in results)
 
 

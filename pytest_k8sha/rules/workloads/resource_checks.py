@@ -94,12 +94,12 @@ def describe_patch(patch: Mapping[str, Any]) -> str:
 def _leaves(
     patch: Mapping[str, Any], path: tuple[str, ...] = ()
 ) -> Iterator[tuple[tuple[str, ...], Any]]:
+    """Yields the path and the value of each field that a patch sets or removes."""
     for key, value in patch.items():
-        yield from (
-            _leaves(value, (*path, key))
-            if isinstance(value, dict) and value
-            else [((*path, key), value)]
-        )
+        if isinstance(value, dict) and value:
+            yield from _leaves(value, (*path, key))
+        else:
+            yield (*path, key), value
 
 
 def _merged(first: dict[str, Any], second: dict[str, Any]) -> dict[str, Any]:
@@ -137,10 +137,11 @@ def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
     coded = [message for message in messages if isinstance(message, Problem)]
     code = ",".join(dict.fromkeys(problem.code for problem in coded if problem.code))
     remedies = "; ".join(dict.fromkeys(problem.remedy or remedy for problem in coded))
-    patch = None
     effect = "; ".join(dict.fromkeys(problem.effect for problem in coded if problem.effect))
+
+    patch = None
     if len(coded) == len(messages) and all(problem.patch for problem in coded):
-        with suppress(ValueError):
+        with suppress(ValueError):  # the patches contradict each other
             patch = reduce(_merged, (problem.patch for problem in coded), dict[str, Any]())
 
     combined = Problem(
@@ -249,6 +250,7 @@ def resource_check(
         def run(cluster: Cluster, judge: Judge, request: Any = None) -> None:
             objects = cluster.resource(api_version, kind).list()
             namespaces = selected_namespaces(request) if request else []
+            # A cluster-scoped object has no namespace, and is always evaluated.
             if namespaces:
                 objects = [
                     obj

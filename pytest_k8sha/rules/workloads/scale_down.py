@@ -41,7 +41,7 @@ briefly unavailable. It is also the shortest window in the Kubernetes documentat
 
 def window(scaler: Object) -> int:
     """The stabilization window in seconds: the highest recommendation within it is used."""
-    seconds = _rules(scaler).get("stabilizationWindowSeconds")
+    seconds = _scale_down_behavior(scaler).get("stabilizationWindowSeconds")
     return WINDOW if seconds is None else int(seconds)
 
 
@@ -106,14 +106,14 @@ def dips(inventory: Inventory) -> Iterator[Finding]:
         )
 
 
-def _rules(scaler: Object) -> Mapping[str, Any]:
+def _scale_down_behavior(scaler: Object) -> Mapping[str, Any]:
     return (scaler["spec"].get("behavior") or {}).get("scaleDown") or {}
 
 
 def _replicas_after_dip(scaler: Object) -> int:
     """Returns how many of ``maxReplicas`` remain after the dip, using the controller's algorithm
     (``calculateScaleDownLimitWithBehaviors``)."""
-    rules = _rules(scaler)
+    rules = _scale_down_behavior(scaler)
     replicas = int(scaler["spec"]["maxReplicas"])
     least = int(scaler["spec"].get("minReplicas") or 1)
     if rules.get("selectPolicy") == "Disabled":
@@ -148,6 +148,7 @@ def _kept_by(policy: Mapping[str, Any], before: int) -> int:
 
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:
+    """Restores the default stabilization window, unless a generator would revert the change."""
     scaler = planner.object(result)
     if scale_to_zero.source_of(scaler):
         return None

@@ -36,6 +36,7 @@ class AutoscalerSource:
 
     @property
     def minimum_field(self) -> str:
+        """The path of the field in the custom resource that stands for ``spec.minReplicas``."""
         return self.generator.fields["spec.minReplicas"]
 
     def read(self, indexes: Indexes) -> Object | None:
@@ -71,13 +72,11 @@ def scaler_of(workload: Workload) -> tuple[WorkloadScaler, int] | None:
 
 def unread_minimum(indexes: Indexes, scaler: Object | None) -> str:
     """Explains why it is unknown whether an autoscaler's minimum of 1 stands for 0 in its source; empty if known."""
-    if (
-        scaler is None
-        or (scaler["spec"].get("minReplicas") or 1) > 1
-        or not (source := source_of(scaler))
-    ):
+    if scaler is None or (scaler["spec"].get("minReplicas") or 1) > 1:
         return ""
-    if source.read(indexes) is not None:
+
+    source = source_of(scaler)
+    if not source or source.read(indexes) is not None:
         return ""
 
     resource = f"{source.generator.plural}.{source.generator.api_group}"

@@ -128,35 +128,34 @@ def _is_relabelled(workload: Workload, pods: list[Object], key: str) -> bool:
 
 
 def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
-    """A selector may match pods that are in no manifest, or labels that the pods get at run time."""
+    """Applies `selectors` to manifests, and weakens the failures that manifests cannot prove.
+
+    A selector may match pods that are in no manifest, or labels that the pods get at run time.
+    """
     inventory = manifests.inventory
     selecting = {
         ref_of(obj): obj["spec"].get("selector")
         for obj in (*inventory.services, *inventory.budgets)
     }
     for finding in selectors(inventory):
-        if finding.object and finding.location.field.startswith("spec.selector"):
-            namespace = finding.object.namespace
-            other = next(
-                _meant_namespaces(manifests, finding.object, selecting[finding.object]), None
-            )
-            if other:
-                seen = f"its selector matches only pods of another namespace, {other}"
-                finding = replace(
-                    finding,
-                    seen=seen,
-                    remedy="if they are meant, move it there",
-                    severity="warning",
-                )
-            elif not manifests.shows_pods(namespace):
-                finding = finding.as_inconclusive(
-                    f"the manifests do not show all pods of {namespace}"
-                )
-            elif later := manifests.later_labels(namespace, selecting[finding.object] or {}):
-                finding = finding.as_inconclusive(
-                    f"pods may get the label {', '.join(later)} while they run"
-                )
-        yield finding
+        if not (finding.object and finding.location.field.startswith("spec.selector")):
+            yield finding
+            continue
+
+        namespace = finding.object.namespace
+        selector = selecting[finding.object]
+        other = next(_meant_namespaces(manifests, finding.object, selector), None)
+        if other:
+            seen = f"its selector matches only pods of another namespace, {other}"
+            remedy = "if they are meant, move it there"
+            yield replace(finding, seen=seen, remedy=remedy, severity="warning")
+        elif not manifests.shows_pods(namespace):
+            yield finding.as_inconclusive(f"the manifests do not show all pods of {namespace}")
+        elif later := manifests.later_labels(namespace, selector or {}):
+            reason = f"pods may get the label {', '.join(later)} while they run"
+            yield finding.as_inconclusive(reason)
+        else:
+            yield finding
 
 
 def _meant_namespaces(
@@ -231,7 +230,7 @@ def _judge_service(service: Object, targets: _Targets) -> Finding:
 
     running = [workload for workload in targets.workloads.select(selector) if workload.replicas]
     pod_specs = (spec for _, spec in targets.specs.select(selector))
-    return _too_wide(service, running) or _judge_named_ports(service, pod_specs)
+    return _find_too_wide_selector(service, running) or _judge_named_ports(service, pod_specs)
 
 
 def _judge_budget(budget: Object, targets: _Targets) -> Finding:
@@ -242,7 +241,11 @@ def _judge_budget(budget: Object, targets: _Targets) -> Finding:
 
 
 def _judge_no_match(obj: Object, selector: Object | None, targets: _Targets) -> Finding:
-    """``selector`` is that of the object as a LabelSelector, which the selector of a Service is not."""
+    """Judges a Service or budget whose selector matches no pod.
+
+    ``selector`` is that of the object as a LabelSelector, which the selector of a Service is
+    not.
+    """
     labels = required_labels(selector)
     reason = targets.expected_empty(obj, labels)
     if reason:
@@ -250,10 +253,10 @@ def _judge_no_match(obj: Object, selector: Object | None, targets: _Targets) -> 
 
     written = (obj.get("spec") or {}).get("selector")
     field = "spec.selector.matchLabels" if "matchLabels" in (written or {}) else "spec.selector"
-    return _misses(obj, text(written), targets.nearest(labels), field, labels)
+    return _report_no_match(obj, text(written), targets.nearest(labels), field, labels)
 
 
-def _misses(
+def _report_no_match(
     obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]
 ) -> Finding:
     remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
@@ -264,9 +267,9 @@ def _misses(
     else:
         remedy = remedies.for_object(obj, remedy)
 
-    observation = f"{selector} matches no pod of the namespace" + (
-        f"; the closest match is {near}" if near else ""
-    )
+    observation = f"{selector} matches no pod of the namespace"
+    if near:
+        observation = f"{observation}; the closest match is {near}"
     rule = "a selector matches at least one pod"
     return Finding.failed(
         obj, observation, rule=rule, remedy=remedy, field=field, code="selects-no-pod"
@@ -275,12 +278,13 @@ def _misses(
 
 @lru_cache(maxsize=1024)
 def _likeness(actual: str, expected: str) -> float:
+    """Returns how similar two label values are, from 0 for a missing label to 1 for equal values."""
     if not actual or actual == expected:
         return float(bool(actual))
     return SequenceMatcher(None, actual, expected).ratio()
 
 
-def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
+def _find_too_wide_selector(service: Object, workloads: list[Workload]) -> Finding | None:
     """Finds a selected workload that declares other ports, but not the numeric target port that another one declares.
 
     Every selected pod is an endpoint for a number, but not for a name. Pods that declare no port may listen on any,
@@ -316,6 +320,7 @@ def _port_numbers(workload: Workload) -> set[object]:
 
 
 def _judge_named_ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
+    """Judges whether each named targetPort is declared by at least one of the selected pods."""
     spec = service["spec"]
     unknown = [
         p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)

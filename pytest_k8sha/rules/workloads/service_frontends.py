@@ -70,6 +70,7 @@ class ServiceFrontend:
 
     @property
     def host(self) -> str:
+        """The address as a URL contains it: an IPv6 address is in brackets."""
         if ":" not in self.address:
             return self.address
         return f"[{self.address}]"
@@ -106,7 +107,11 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
 def _frontend(
     inventory: Inventory, workload: Workload, service: Object, port: Object
 ) -> ServiceFrontend:
-    """The request is that of a readiness probe, unless the annotations of the Service say otherwise."""
+    """Builds the frontend for one port of a Service.
+
+    The request is that of a readiness probe, unless the annotations of the Service say
+    otherwise.
+    """
     scheme, path = _scheme_and_path(inventory, workload, port)
     if scheme == "tcp":
         scheme, path = _shared_request(inventory, service, port)

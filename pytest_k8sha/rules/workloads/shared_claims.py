@@ -29,12 +29,12 @@ def decision(workload: Workload) -> str:
     if reason:
         return f"accept an outage while its pod is replaced: {reason}"
 
-    replicated = (
-        workload.replicas_field
-        if workload.derived
-        else operators.fields_of(workload.operator).get("replicas")
-    )
-    if replicated or not state.may_keep_data(workload):  # an operator gives a new replica its data
+    if workload.derived:
+        replicas_field: str | None = workload.replicas_field
+    else:
+        replicas_field = operators.fields_of(workload.operator).get("replicas")
+    # An operator that has a replica count gives a new replica its data.
+    if replicas_field or not state.may_keep_data(workload):
         return ""
 
     data = f"its data ({', '.join(state.data_volumes(workload)) or 'in the pod'})"

@@ -18,6 +18,7 @@ SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint(
 
 
 def runs_in(program: SingletonProgram, container: Object) -> bool:
+    """Whether a container runs the program, judging by its image and its subcommand."""
     from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 
     arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
@@ -31,11 +32,10 @@ def runs_in(program: SingletonProgram, container: Object) -> bool:
 
 def exemption(pod_spec: Object) -> str:
     """Why a pod must not have a second replica; empty if it may."""
-    images = {*map(program_of, containers := pod_spec.get("containers") or ())}
+    containers = pod_spec.get("containers") or ()
+    images = set(map(program_of, containers))
     for program in SINGLETON_PROGRAMS:
         if program.image in images and any(runs_in(program, container) for container in containers):
-            return (
-                f"{program.image} {program.subcommand}".strip()
-                + " has no leader election, and must not run twice"
-            )
+            command = f"{program.image} {program.subcommand}".strip()
+            return f"{command} has no leader election, and must not run twice"
     return ""

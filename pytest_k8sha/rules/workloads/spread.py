@@ -189,7 +189,11 @@ def _judge_terms(topology: Topology, workload: Workload, key: str, terms: list[T
 
 
 def _judge_preference(topology: Topology, workload: Workload, key: str, term: Term) -> Finding:
-    """A preference fails, except over zones next to a requirement over nodes: two requirements can block a drain."""
+    """Judges a spread that the scheduler only prefers.
+
+    A preference fails, except over zones next to a requirement over nodes: two requirements can
+    block a drain.
+    """
     domain = PLACES[key]
     replicas = topology.inventory.wanted(workload)
     if key == ZONE and any(t.key == HOST and t.binds(replicas) for t in terms_of(workload)):
@@ -269,6 +273,7 @@ def check_placement(inventory: Inventory, judge: Judge) -> None:
 
 @for_any_kind
 def placement(inventory: Inventory) -> Iterator[Finding]:
+    """The ready replicas of each workload run on two or more nodes, and in two or more zones."""
     return _over_places(Topology(inventory), _judge_placement)
 
 
@@ -434,17 +439,16 @@ def _required_replicas(
             continue
         if (id(budget), key) not in totals:
             workloads = inventory.selected_by(budget)
-            ready = Counter(
-                domain for w in workloads for domain in placed(inventory, w, key).elements()
-            )
-            totals[id(budget), key] = (
-                sum(selected_replicas(inventory, budget, w) for w in workloads),
-                ready,
-            )
+            selected = sum(selected_replicas(inventory, budget, w) for w in workloads)
+            ready: Counter[str] = Counter()
+            for member in workloads:
+                ready.update(placed(inventory, member, key))
+            totals[id(budget), key] = selected, ready
 
         expected, ready = totals[id(budget), key]
         other_pods = ready - placed(inventory, workload, key)
-        least = desired_healthy(budget, expected) - (other_pods.total() - other_pods[lost])
+        other_survivors = other_pods.total() - other_pods[lost]
+        least = desired_healthy(budget, expected) - other_survivors
         if least > 1:
             return least, f"{bound(budget)} of PodDisruptionBudget {budget['metadata']['name']}"
     return 1, "a service needs one"

@@ -33,6 +33,7 @@ class Weakness(NamedTuple):
 
 
 def terms_over(topology: Topology, workload: Workload, key: str) -> list[Term]:
+    """Returns the spread constraints and anti-affinity terms of a workload for `HOST` or `ZONE`."""
     return [term for term in terms_of(workload) if topology.canonical_key(term.key) == key]
 
 
@@ -81,21 +82,16 @@ def _other_workload(inventory: Inventory, workload: Workload, term: Term) -> Wor
     if workload.operator or workload.controllers:
         return None
 
-    for other in islice(
-        inventory.indexes.template_labels(workload.namespace).select(term.selector), COMPARED
-    ):
-        if (
-            str(other) == str(workload)
-            or not other.scalable
-            or not other.replicas
-            or other.labels == workload.labels
-        ):
+    templates = inventory.indexes.template_labels(workload.namespace)
+    for other in islice(templates.select(term.selector), COMPARED):
+        if str(other) == str(workload) or not other.scalable or not other.replicas:
+            continue
+        if other.labels == workload.labels:  # no selector could tell their pods apart
             continue
 
-        services = {service["metadata"]["name"] for service in inventory.services_of(other)}
-        if services.isdisjoint(
-            service["metadata"]["name"] for service in inventory.services_of(workload)
-        ):
+        theirs = {service["metadata"]["name"] for service in inventory.services_of(other)}
+        ours = {service["metadata"]["name"] for service in inventory.services_of(workload)}
+        if theirs.isdisjoint(ours):
             return other
     return None
 

@@ -45,6 +45,7 @@ _DATABASE = re.compile(
 )
 _CACHE = re.compile(r"\b(redis|valkey|keydb|dragonfly|memcached|nats|mosquitto)\b")
 _CACHE_PORTS = {1883, 4222, 6379, 11211}
+# Images that run next to a database or in front of it, such as pgbouncer or redis-exporter.
 _PROXY = re.compile("proxy|bouncer|pgpool|pgcat|router|maxscale|mongos|envoy|nginx|traefik")
 _TOOL = re.compile(r"\b(exporter|operator|ui|dashboards?|console|client|backup)\b")
 _DATA_PATH = re.compile(r"^/var/lib/|^/bitnami/|\b(data|db|database|storage|uploads?|sessions?)\b")
@@ -54,8 +55,10 @@ _SCRATCH_PATH = re.compile(
 
 
 def program_of(container: Object) -> str:
-    """The last part of the image's repository, which mirrors keep."""
-    return str(container.get("image")).partition("@")[0].rpartition("/")[2].partition(":")[0]
+    """Returns ``redis`` for the image ``docker.io/library/redis:7``. Mirrors keep this part of the name."""
+    repository, _, _ = str(container.get("image")).partition("@")
+    name_and_tag = repository.rpartition("/")[2]
+    return name_and_tag.partition(":")[0]
 
 
 def is_database(workload: Workload) -> bool:
@@ -67,12 +70,11 @@ def is_database(workload: Workload) -> bool:
         if _PROXY.search(program) or _TOOL.search(program):
             continue
 
-        served = (
-            port
+        ports = [
+            port.get("containerPort")
             for port in container.get("ports") or []
             if not OBSERVED.search(str(port.get("name")))
-        )
-        ports = [port.get("containerPort") for port in served]
+        ]
         if not _DATABASE.search(program):
             is_server = bool(ports) and ports[0] in DATA_PORTS
         elif ports:
@@ -131,6 +133,7 @@ def may_keep_data(workload: Workload) -> bool:
 
 
 def _claims(workload: Workload) -> Iterator[str]:
+    """Describes the claims and claim templates to which the pods can write."""
     for template in workload.spec.get("volumeClaimTemplates") or []:
         yield f"claim template {(template.get('metadata') or {}).get('name')}"
 

@@ -74,6 +74,7 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
 
 
 def _pod_problems(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
+    """Yields a cause code and a message for missing ready pods, and for each container that restarts often."""
     pods = inventory.pods_of(workload)
     ready = sum(is_ready(pod) for pod in pods)
     if ready < workload.replicas:

@@ -25,12 +25,12 @@ def runs_to_completion(pod: Object) -> bool:
 def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
     """The running and pending pods of no workload, by their owner; a pod without one stands for itself."""
     managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
-    above = {
+    replica_set_owners = {
         replica_set["metadata"].get("uid"): controller(replica_set)
         for replica_set in inventory.replica_sets
     }
     pods_by_owner: dict[ObjectRef, list[Object]] = {}
-    # pods may refer to one owner by several API versions.
+    # Pods may refer to one owner by several API versions. The first one stands for all.
     versions: dict[tuple[str, str, str], str] = {}
     for pod in inventory.pods:
         if id(pod) in managed:
@@ -38,19 +38,14 @@ def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
 
         meta = pod["metadata"]
         owner = owner_of(pod)
-        owner = above.get(owner.get("uid")) or owner
-        if not (
-            meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE
-        ):
-            key = (
-                owner.get("kind", "Pod"),
-                owner.get("name", meta["name"]),
-                meta.get("namespace", ""),
-            )
-            ref = ObjectRef(
-                *key, api_version=versions.setdefault(key, owner.get("apiVersion", "v1"))
-            )
-            pods_by_owner.setdefault(ref, []).append(pod)
+        owner = replica_set_owners.get(owner.get("uid")) or owner
+        if meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE:
+            continue
+
+        key = (owner.get("kind", "Pod"), owner.get("name", meta["name"]), meta.get("namespace", ""))
+        api_version = versions.setdefault(key, owner.get("apiVersion", "v1"))
+        ref = ObjectRef(*key, api_version=api_version)
+        pods_by_owner.setdefault(ref, []).append(pod)
     return pods_by_owner
 
 

@@ -48,7 +48,7 @@ _NO_SURGE = "surge-pod-blocked"
 
 
 def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
-    """Skips StatefulSets with one replica, which AVL-WRK-001 reports."""
+    """Applies `rollout` to manifests. Skips StatefulSets with one replica, which AVL-WRK-001 reports."""
     for finding in rollout(manifests.inventory):
         if finding.is_passed or finding.location.field != "spec.replicas":
             yield finding
@@ -122,7 +122,7 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
         if is_interrupted and inventory.is_single_worker(workload):
             result = Finding.not_applicable(workload, SINGLE_WORKER)
         if result.is_passed and inventory.nodes:
-            result = _doubt(topology, workload) or room.judge(workload, result)
+            result = _judge_scheduling_risks(topology, workload) or room.judge(workload, result)
         yield result
 
     yield from unmanaged_pods.left_out(inventory)
@@ -131,7 +131,10 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
 def _judge_strategy(
     topology: Topology, workload: Workload, allowed: Callable[[str], int]
 ) -> Finding:
-    """``allowed`` returns the number of evictions that a budget allows."""
+    """Judges the update strategy of a workload, according to its kind.
+
+    ``allowed`` returns the number of evictions that a budget allows.
+    """
     inventory = topology.inventory
     if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
         reason = f"the update strategy of this {workload.kind} is not evaluated"
@@ -172,16 +175,17 @@ class _RoomForUpdates:
 
     @cached_property
     def _next_pods(self) -> dict[int, NextPod]:
-        """By the id of the workload. Jobs and CronJobs are left out."""
+        """The pod that each workload would create next, by the id of the workload, without Jobs and CronJobs."""
         pods = predict(self._inventory, lambda _: False)
         return {id(pod.workload): pod for pod in pods if isinstance(pod, NextPod)}
 
 
-def _doubt(topology: Topology, workload: Workload) -> Finding | None:
-    """Why constraints or a quota may keep a new pod from running."""
+def _judge_scheduling_risks(topology: Topology, workload: Workload) -> Finding | None:
+    """Returns a finding if constraints or a quota may keep a new pod from running, else None."""
     pods = [pod for pod in topology.inventory.pods_of(workload) if not is_terminated(pod)]
     constraints = [term for term in required_terms(workload) if term.is_constraint]
-    # They count old pods, and can exclude the others.
+    # A constraint that is not limited to one revision also counts the old pods during an update. It
+    # can then exclude the nodes that the other constraints allow.
     terms = [term for term in constraints if not term.per_revision]
     is_tight = terms and (
         terms != constraints
@@ -238,6 +242,7 @@ def _parameters(workload: Workload) -> tuple[str, Object]:
 def _judge_rolling_update(
     inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]
 ) -> Finding:
+    """Judges whether an update keeps enough replicas, and then whether its surge pod can start."""
     replicas = inventory.wanted(workload)
     path, parameters = _parameters(workload)
     max_unavailable = parameters.get("maxUnavailable", "25%")
@@ -272,6 +277,7 @@ def _judge_rolling_update(
         # A surge pod would be a second replica.
         return replace(result, remedy=choices or result.remedy)
 
+    # A surge pod may be unable to start, so maxUnavailable: 0 would be bad advice.
     if obstacle.claim:
         remedy = "stop the old pod first (spec.strategy.type: Recreate, without spec.strategy.rollingUpdate)"
     elif replicas > stay:

@@ -37,6 +37,7 @@ class ClusterState:
     nodes: Sequence[Object] = ()
 
     def namespace(self, name: str) -> Object:
+        """Returns a Namespace, or a stand-in with only its name if it is unknown."""
         return self.namespaces.get(name, {"metadata": {"name": name}})
 
     @cached_property
@@ -83,17 +84,21 @@ def _failed(hook: Hook, code: str, observation: str, remedy: str) -> Finding:
 
 
 def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]:
-    """Only failed and inconclusive results; `pytest_k8sha.rules.workloads.webhooks.judged` has the passing ones."""
+    """Yields the problems of the ``selected`` webhooks that can block requests or a recovery.
+
+    Only failed and inconclusive results; `pytest_k8sha.rules.workloads.webhooks.judged` has the
+    passing ones.
+    """
     for hook in selected:
         if hook.fails and hook.webhook.get("rules"):
-            yield from _cycle(hook, state)
-            yield from _cluster_requests(hook, state)
+            yield from _judge_cycle(hook, state)
+            yield from _judge_cluster_requests(hook, state)
             yield from _judge_port(hook)
-            yield from _ca_bundle(hook)
+            yield from _judge_ca_bundle(hook)
         elif not hook.fails:
-            yield from _lease_timeout(hook, state)
+            yield from _judge_lease_timeout(hook, state)
 
-    yield from _total_timeout(selected, state)
+    yield from _judge_total_timeout(selected, state)
 
 
 def _judge_port(hook: Hook) -> Iterator[Finding]:
@@ -127,7 +132,7 @@ def _port_names(pods: Iterable[Object]) -> set[str | None]:
     return names
 
 
-def _ca_bundle(hook: Hook) -> Iterator[Finding]:
+def _judge_ca_bundle(hook: Hook) -> Iterator[Finding]:
     from cryptography import x509
 
     bundle = hook.webhook["clientConfig"].get("caBundle")
@@ -165,10 +170,12 @@ def _ca_bundle(hook: Hook) -> Iterator[Finding]:
         )
 
 
-def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
+def _judge_cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     """Finds the shortest cycle that begins with a Service whose pods this webhook blocks."""
     servers = {other.place: other for other in state.hooks}
     blocked = {service: _blocks(hook, other) for service, other in sorted(servers.items())}
+    # A breadth-first search from the Services that it certainly blocks, and then from those for
+    # which its matchConditions cannot be evaluated (None).
     for certainty in (True, None):
         paths = deque([service] for service, blocks in blocked.items() if blocks is certainty)
         visited = {path[0] for path in paths}
@@ -195,7 +202,8 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
             return
 
 
-def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding]:
+def _judge_cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding]:
+    """Finds a fail-closed webhook that intercepts system pods, leases or the joining of nodes."""
     if not hook.has_selector:  # its server does not run in this cluster's pods
         return
 
@@ -239,8 +247,11 @@ def _names(requests: Iterable[Request]) -> str:
     return ", ".join(sorted(set(map(str, requests))))
 
 
-def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
-    """A webhook that fails open delays each request by its timeout while it hangs."""
+def _judge_lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
+    """Finds a fail-open webhook whose timeout would make leader election fail.
+
+    A webhook that fails open delays each request by its timeout while it hangs.
+    """
     election = next(admission_requests.to_renew_leases(state.namespaces))
     if hook.timeout >= RENEW_DEADLINE and election.matched_by(hook.webhook):
         effect = f"the controller manager and the scheduler cannot renew their leases within {RENEW_DEADLINE} s"
@@ -250,12 +261,13 @@ def _lease_timeout(hook: Hook, state: ClusterState) -> Iterator[Finding]:
         yield _failed(hook, "timeout-exceeds-lease-deadline", observation, remedy)
 
 
-def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]:
-    """Mutating webhooks are called one after another, then the validating ones in parallel."""
+def _judge_total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]:
+    """Finds fail-open webhooks whose timeouts together exceed the deadline for creating a pod."""
     fail_open = [hook for hook in state.hooks if not hook.fails]
     if _delay(fail_open) < REQUEST_DEADLINE:
         return
 
+    # One pod stands for all pods of its controller.
     samples = {
         (pod["metadata"]["namespace"], controller(pod).get("name")): pod for pod in state.pods
     }
@@ -281,5 +293,9 @@ def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Fi
 
 
 def _delay(hooks: Sequence[Hook]) -> int:
+    """Returns the seconds that a request waits if all these webhooks hang.
+
+    Mutating webhooks are called one after another, then the validating ones in parallel.
+    """
     validating = max((hook.timeout for hook in hooks if not hook.mutating), default=0)
     return sum(hook.timeout for hook in hooks if hook.mutating) + validating

@@ -52,6 +52,7 @@ class Hook:
 
     @property
     def place(self) -> str:
+        """Its Service as text, which identifies the server that several webhooks may share."""
         return str(self.ref)
 
     @property
@@ -74,14 +75,13 @@ class Hook:
         """The requests that bring back its pods. If none is left, the selector of its Service gives their labels."""
         labels = (self.service.get("spec") or {}).get("selector") or {}
         absent = {"metadata": {"namespace": self.home["metadata"]["name"], "labels": labels}}
-        pods = {controller(pod).get("uid") or id(pod): pod for pod in self.pods}.values() or [
-            absent
-        ]
-        return [
-            request
-            for pod in pods
-            for request in admission_requests.to_serve(pod, self.home, self.service)
-        ]
+        # One pod stands for all pods of its controller.
+        samples = {controller(pod).get("uid") or id(pod): pod for pod in self.pods}
+
+        requests: list[admission_requests.Request] = []
+        for pod in samples.values() or [absent]:
+            requests += admission_requests.to_serve(pod, self.home, self.service)
+        return requests
 
     def matches(self, requests: Iterable[admission_requests.Request]) -> bool | None:
         """Whether the webhook is called for one of the requests; None if its matchConditions cannot be evaluated."""
@@ -132,6 +132,7 @@ def read(cluster: Cluster, namespaces: Iterable[str] = ()) -> list[Hook]:
 
 
 def is_selected(hook: Hook, chosen: set[str]) -> bool:
+    """Whether a webhook's Service is in a ``chosen`` namespace, or by default in any that is not managed."""
     namespace = hook.home["metadata"]["name"]
     if chosen:
         return namespace in chosen
@@ -197,11 +198,11 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
                 hook, "its Service selects no pods, so its replicas are not known"
             )
         else:
-            yield _replicas(hook)
-            yield _own_pods(hook)
+            yield _judge_replicas(hook)
+            yield _judge_own_pods(hook)
 
 
-def _replicas(hook: Hook) -> Finding:
+def _judge_replicas(hook: Hook) -> Finding:
     nodes = {pod["spec"].get("nodeName", "") for pod in hook.ready}
     text = f"failurePolicy Fail, and it is served by {len(hook.ready)} ready pods on {len(nodes)} nodes"
     rule = "a webhook that fails closed has two ready pods or more, on two nodes"
@@ -210,12 +211,13 @@ def _replicas(hook: Hook) -> Finding:
     return Finding.that(len(nodes) >= 2, hook, text, rule=rule, remedy=remedy, code=code)
 
 
-def _own_pods(hook: Hook) -> Finding:
+def _judge_own_pods(hook: Hook) -> Finding:
+    """Judges whether a webhook intercepts a request that its own pods need to start."""
     requests = list(hook.startup_requests)
     mounts_secret = any(
         "secret" in volume for pod in hook.pods for volume in pod["spec"].get("volumes") or []
     )
-    # The labels of the Secret are not read.
+    # The labels of the Secret are not read, so an objectSelector may exclude it.
     if mounts_secret and not hook.webhook.get("objectSelector"):
         # Its serving certificate cannot be issued or renewed once the webhook is down for lack of it.
         requests += [

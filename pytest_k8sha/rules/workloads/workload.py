@@ -74,9 +74,8 @@ class Workload:
         return ObjectRef(self.kind, self.name, self.namespace, self.obj.get("apiVersion", ""))
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" + (
-            f" ({self.suffix})" if self.suffix else ""
-        )
+        name = f"{self.kind} {self.namespace}/{self.name}"
+        return f"{name} ({self.suffix})" if self.suffix else name
 
     @cached_property
     def builtin(self) -> bool:
@@ -123,9 +122,9 @@ class Workload:
     @property
     def replicas(self) -> int:
         """The desired number of replicas; the API server's default is 1."""
-        replicas = (
-            (self.obj.get("spec") or {}).get("replicas") if self.count is None else self.count
-        )
+        replicas = self.count
+        if replicas is None:
+            replicas = (self.obj.get("spec") or {}).get("replicas")
         return 1 if replicas is None else int(replicas)
 
     @cached_property
@@ -166,6 +165,7 @@ class Workload:
     @property
     def host_ports(self) -> list[int]:
         """The ports of the node that each of its pods occupies."""
+        # With hostNetwork, each container port is a port of the node.
         key = "containerPort" if self.pod.get("hostNetwork") else "hostPort"
         return [port[key] for port in ports_of(long_running(self.pod)) if port.get(key)]
 
