@@ -55,6 +55,7 @@ def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str | Sequence[str
     """Decides the whole matrix for each persona and namespace; ``""`` is the cluster scope. Only cluster-scoped
     resources are reviewed there: a cluster-wide permission on a namespaced resource shows up in the neighbour's
     namespace."""
+    # Keyed by whether the resources are namespaced. any(where) is false for the cluster scope.
     pairs = {flag: served_pairs(cluster.kinds, namespaced=flag) for flag in (True, False)}
     scans = review_access((persona, where, pairs[any(where)]) for persona, where in questions)
     # This includes versions cached before their API server became unavailable.
@@ -119,6 +120,7 @@ def _review_cluster(requests: Sequence[_Request], telling: Sequence[Pair]) -> li
 
 
 def _new_scans(requests: Sequence[_Request], doubts: set[Hashable]) -> Questions:
+    """Returns an empty scan for each persona and group of namespaces, with the pairs that it must decide."""
     scans = {}
     for persona, namespaces, pairs in requests:
         groups = [namespaces]
@@ -158,6 +160,7 @@ def _decide(
             denied[scan] = unmatched
         elif telling:
             scopes = scope_counts[scan.persona]
+            # The scans of a persona share the pairs among them, so that each is reviewed once.
             own_share = pairs[turn % scopes :: scopes]
             scan.decided = _decide_by_reviews(pool, scan, [*telling, *own_share, *matched])
         else:
@@ -285,12 +288,11 @@ def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
 
 
 def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:
-    """The most dangerous resources come first."""
+    """Groups the verbs by resource, with the most dangerous resources first."""
     verbs = grouped((pair.what, pair.verb) for pair in pairs)
-    return sorted(
-        verbs.items(),
-        key=lambda item: (not item[0].startswith(("secrets", "pods/exec", "*")), item[0]),
-    )
+    dangerous = ("secrets", "pods/exec", "*")
+    resources = sorted(verbs, key=lambda name: (not name.startswith(dangerous), name))
+    return [(resource, verbs[resource]) for resource in resources]
 
 
 def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant]]:

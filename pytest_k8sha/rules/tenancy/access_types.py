@@ -48,7 +48,7 @@ class Pair:
 
     @property
     def what(self) -> str:
-        """``secrets``, ``deployments.apps/scale``, ``configmaps 'ca'``."""
+        """The resource as text, such as ``secrets``, ``deployments.apps/scale`` or ``configmaps 'ca'``."""
         resource = f"{self.resource}.{self.group}" if self.group else self.resource
         if self.subresource:
             resource = f"{resource}/{self.subresource}"
@@ -56,6 +56,7 @@ class Pair:
 
     @property
     def granted_to_everybody(self) -> bool:
+        """Whether this is a self-review, which Kubernetes or a distribution allows to every user."""
         kind = self.group, self.resource
         return kind in SELF_REVIEWS or any(
             kind in distro.self_reviews for distro in PUBLIC_BINDINGS
@@ -115,9 +116,11 @@ class Scan:
     spaces: Sequence[str] = ()
     """The namespaces with the same bindings, for which the result holds."""
     computed: bool = False
+    """Whether ``allowed`` comes from the RBAC rules, instead of a review of each pair."""
 
     @property
     def basis(self) -> str:
+        """How the permissions were decided, as a phrase for a finding."""
         if self.computed:
             return "computed from the RBAC rules, with a sample of access reviews"
         if Authorizers.of(self.persona.cluster).may_grant_unseen(self.persona):
@@ -146,6 +149,7 @@ class Scan:
 
 
 Questions = Mapping[Scan, Sequence[Pair]]
+"""Scans, each with the pairs that are to be decided for it."""
 
 Review = tuple[Scan, str, Pair]
 """One access review: whether the persona of a scan has a permission in a namespace."""

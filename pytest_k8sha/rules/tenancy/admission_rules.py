@@ -62,6 +62,7 @@ class AdmissionRule:
 
     @property
     def judges_workloads(self) -> bool:
+        """Whether it validates the creation of pods, or of a kind that creates pods."""
         return any(
             "CREATE" in self.operations(*resource) for resource in (*WORKLOADS, ("", "pods"))
         )
@@ -69,12 +70,15 @@ class AdmissionRule:
     def only_new(self) -> list[str]:
         """The workload resources that it validates on CREATE but not on UPDATE."""
         resources = [*WORKLOADS]
-        if any(name in str((self.obj.get("spec") or {}).get("validations")) for name in CHANGEABLE):
+        # An update of a pod matters only to a policy that reads a field that can change.
+        validations = str((self.obj.get("spec") or {}).get("validations"))
+        if any(name in validations for name in CHANGEABLE):
             resources.append(("", "pods"))
+
         return [
-            kind[1]
-            for kind in resources
-            if self.operations(*kind) & {"CREATE", "UPDATE"} == {"CREATE"}
+            resource
+            for group, resource in resources
+            if self.operations(group, resource) & {"CREATE", "UPDATE"} == {"CREATE"}
         ]
 
     def lets_through(self, group: str, resource: str, operation: str) -> tuple[str, str] | None:
@@ -169,7 +173,10 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
 def _rule_of_policy(
     policy: Mapping[str, Any], binding: Mapping[str, Any], namespace: str, labels: Mapping[str, str]
 ) -> AdmissionRule:
-    """A request must match both the policy and its binding, and either can exclude it."""
+    """Combines a ValidatingAdmissionPolicy with one of its bindings.
+
+    A request must match both the policy and its binding, and either can exclude it.
+    """
     name = f"policy {name_of(policy)}"
     of_policy = policy["spec"].get("matchConstraints") or {}
     of_binding = binding["spec"].get("matchResources") or {}
@@ -195,6 +202,7 @@ def _rule_of_policy(
 def _elsewhere(
     name: str, matching: Mapping[str, Any], namespace: str, labels: Mapping[str, str]
 ) -> str:
+    """Returns why the namespaceSelector in ``matching`` misses the namespace; empty if it selects it."""
     selector = matching.get("namespaceSelector") or {}
     if selects(selector, labels):
         return ""

@@ -21,6 +21,8 @@ _MAX_EXAMPLES = 5
 
 @dataclass(frozen=True)
 class Fields:
+    """The labels and the image of a pod that a check creates."""
+
     labels: dict[str, str]
     image: str
 
@@ -28,7 +30,10 @@ class Fields:
 def find(
     cluster: Cluster, namespace: str, default: Fields, build: Callable[[Fields], Object]
 ) -> Fields:
-    """Sends dry runs. Returns ``default`` unless a policy denies it and accepts the fields of a copied pod."""
+    """Returns labels and an image that the admission policies of a namespace accept in a dry run.
+
+    That is ``default``, unless a policy denies it and accepts the fields of a copied pod.
+    """
 
     def is_accepted(fields: Fields) -> bool:
         try:
@@ -51,7 +56,7 @@ def find(
     examples = [Fields(dict(labels_of(pod)), image) for image, pod in by_image.items()]
     fields = first_accepted(examples[:_MAX_EXAMPLES], default)
 
-    # So that, if possible, no Service, budget or controller selects the new pods.
+    # Drop or change each label if possible, so that no Service, budget or controller selects the pod.
     for key in list(fields.labels):
         remaining = {name: value for name, value in fields.labels.items() if name != key}
         without_label = replace(fields, labels=remaining)

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
 
+# The values of `Authorizers.doubts` for the ways in which the server can contradict the rules.
 ALLOWS_MORE = "allows more"
 DENIES_MORE = "denies more"
 REQUESTS_DIFFER = "requests differ"
@@ -52,7 +53,8 @@ class Authorizers:
     def only_rbac(self) -> bool:
         """Whether the server shows no other authorizer. False if it does not answer."""
         with suppress(RequestError):
-            return self._listed(self._unknown_user, "default")[1] and self._denies_unknown_user
+            _, complete = self._listed(self._unknown_user, "default")
+            return complete and self._denies_unknown_user
         return False
 
     @cached_property
@@ -92,7 +94,8 @@ class Authorizers:
         """Whether the server lists exactly the computed rules in the persona's own namespace. Raises `RequestError`."""
 
         def compare(rbac: RbacRules) -> bool:
-            listed, complete = self._listed(persona, home := persona.home or "default")
+            home = persona.home or "default"
+            listed, complete = self._listed(persona, home)
             computed = _comparable(rbac.of(persona.user, persona.groups, home))
             if _comparable(listed) - computed:
                 self.doubts.add(persona.identity)
@@ -116,11 +119,16 @@ class Authorizers:
 
     @cached_property
     def _denies_unknown_user(self) -> bool:
+        """Whether the server denies an unknown user without a reason or an error, as RBAC does."""
         body = self._unknown_user.review("get", resource="secrets", namespace="default")
         return not any(self._cluster.client.request("POST", REVIEWS, body=body)["status"].values())
 
     def _listed(self, persona: Persona, namespace: str) -> Rules:
-        """A login that may not impersonate reads Roles and bindings instead; its own list shows a webhook."""
+        """Returns the rules that the server lists for a persona, and whether the list is complete.
+
+        A login that may not impersonate reads Roles and bindings instead; its own list shows a
+        webhook.
+        """
         cluster = self._cluster
         try:
             # The anonymous user may not create a SelfSubjectRulesReview.

@@ -29,9 +29,12 @@ class FoundPersona:
     reason: str = ""
 
     def as_dict(self) -> dict[str, Any]:
+        """Returns the persona as it is written in a mapping file."""
         if self.account:
             return {"serviceAccount": self.account}
-        return {"user": self.user, **({"groups": [*self.groups]} if self.groups else {})}
+        if self.groups:
+            return {"user": self.user, "groups": list(self.groups)}
+        return {"user": self.user}
 
 
 def subjects(bindings: Iterable[Mapping[str, Any]]) -> Bound:

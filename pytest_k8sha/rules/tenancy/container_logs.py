@@ -68,6 +68,7 @@ def whole_lines(text: Any) -> str:
 
 
 def _simulated(reader: Reader, pods: list[Obj]) -> set[str]:
+    """Returns the names of the nodes whose pods have no logs. The empty name stands for no node."""
     nodes = reader.list("nodes", "/api/v1/nodes") or []
     simulated = {name_of(node) for node in nodes if is_simulated(node)} | {""}
     if simulated != {""}:  # the list may be cut off, and KWOK is used for very large clusters

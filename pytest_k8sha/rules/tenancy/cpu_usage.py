@@ -37,30 +37,32 @@ def meter(cluster: Cluster, pod: dict[str, Any]) -> Meter:
     def file(path: str) -> str:
         return (escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}") or "").strip()
 
-    stat = _pairs(file("cpu.stat"))
+    stat = _parse_stat(file("cpu.stat"))
     at = clock.now()
+    # cgroup v2 has everything in one directory, and counts in microseconds.
     if "usage_usec" in stat:
         quota, _, period = file("cpu.max").partition(" ")
         return Meter(
-            stat["usage_usec"] / 1e6, stat.get("nr_throttled", 0), _allowed(quota, period), at
+            stat["usage_usec"] / 1e6, stat.get("nr_throttled", 0), _cpu_limit(quota, period), at
         )
 
-    stat = _pairs(file("cpu/cpu.stat"))
+    # cgroup v1 has a directory for each controller, and counts in nanoseconds.
+    stat = _parse_stat(file("cpu/cpu.stat"))
     used = file("cpuacct/cpuacct.usage")
     at = clock.now()
     if not used:
         raise Inconclusive("the pod cannot read its cgroup, so its usage is unknown")
 
-    allowed = _allowed(file("cpu/cpu.cfs_quota_us"), file("cpu/cpu.cfs_period_us"))
+    allowed = _cpu_limit(file("cpu/cpu.cfs_quota_us"), file("cpu/cpu.cfs_period_us"))
     return Meter(int(used) / 1e9, stat.get("nr_throttled", 0), allowed, at)
 
 
-def _pairs(text: str) -> dict[str, int]:
+def _parse_stat(text: str) -> dict[str, int]:
     lines = (line.partition(" ") for line in text.splitlines())
     return {name: int(value) for name, _, value in lines if value.isdigit()}
 
 
-def _allowed(quota: str, period: str) -> Fraction | None:
+def _cpu_limit(quota: str, period: str) -> Fraction | None:
     if quota and quota not in UNBOUNDED:
         return Fraction(int(quota), int(period or 100_000))
     return None

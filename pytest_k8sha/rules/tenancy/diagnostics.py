@@ -30,17 +30,24 @@ BUDGET = 4.5
 """Seconds for the collection. Anything not collected by then is reported as missing."""
 WORKERS = 3
 NAMESPACES = 6
+"""The maximum number of namespaces that are read."""
 LINE = 400
+"""The maximum length of a line, in characters."""
 EVENTS = 30
+"""The number of latest events that are shown for a namespace."""
 BRIEF = 15
+"""The maximum number of anomalous lines in `Diagnosis.brief`."""
 HALF = 5
+"""The maximum number of anomalous lines, and of log lines, in `Diagnosis.with_log`."""
 
 Obj = dict[str, Any]
 
 
 @dataclass
 class Diagnosis:
-    """``data`` maps a section to its lines. ``brief`` summarizes the anomalies."""
+    """The state of a cluster after a failure. ``data`` maps a section to its lines, and ``notable``
+    has the anomalous ones.
+    """
 
     data: dict[str, list[str]] = field(default_factory=dict)
     notable: list[str] = field(default_factory=list)
@@ -48,6 +55,7 @@ class Diagnosis:
 
     @property
     def brief(self) -> str:
+        """The first anomalous lines, or the number of lines in each section if nothing is anomalous."""
         lines = self.notable[:BRIEF] or [
             f"{name}: {len(lines)}" for name, lines in self.data.items()
         ]
@@ -67,6 +75,7 @@ class Diagnosis:
         return "\n".join(lines)
 
     def add(self, section: str, line: str, *, notable: bool = False) -> None:
+        """Adds a shortened line to a section, unless the diagnosis has reached `LIMIT`."""
         text = " ".join(line.split())
         text = text if len(text) <= LINE else text[: LINE - 1] + "…"
         self.size += len(text.encode()) + 8
@@ -161,6 +170,7 @@ def _read_namespace(reader: Reader, name: str) -> None:
     for section, path, _ in object_summary.NAMESPACED:
         listed[section] = reader.list(f"{section} of {name}", path.format(name))
 
+    # Messages and logs may quote a secret, and can be masked only if all Secrets were read.
     readable = listed["secrets"] is not None and f"secrets of {name}" not in reader.partly
     reader.masks.learn(*(listed[section] or () for section in ("secrets", "config maps", "pods")))
     for section, _, summarize in object_summary.NAMESPACED:

@@ -173,6 +173,7 @@ def call(client: Client, pod: Manifest, *arguments: str, container: str = "") ->
             _raise_if_ended(client, pod, error)
             raise
 
+        # These exit codes mean that the program cannot be executed, or was not found.
         if result.code not in {126, 127}:
             return result
 
@@ -191,9 +192,8 @@ def _raise_if_ended(client: Client, pod: Manifest, error: ApiError | None = None
         return
 
     meta = pod["metadata"]
-    for status in client.resource("v1", "Pod").get(meta["name"], meta["namespace"])["status"][
-        "containerStatuses"
-    ]:
+    current = client.resource("v1", "Pod").get(meta["name"], meta["namespace"])
+    for status in current["status"]["containerStatuses"]:
         ended = {**(status.get("lastState") or {}), **(status.get("state") or {})}.get("terminated")
         if ended:
             raise cannot_start(_image(pod), f"it ends with code {ended['exitCode']}") from error

@@ -60,24 +60,30 @@ class Levels:
 
     @classmethod
     def of(cls, cluster: Cluster) -> Levels:
-        """Raises `NotEvaluated` if the cluster does not serve them, `ApiError` and `TransportError`."""
+        """Reads the flow schemas and priority levels of a cluster.
+
+        Raises `NotEvaluated` if the cluster does not serve them, `ApiError` and
+        `TransportError`.
+        """
         kinds = {kind.plural: kind for kind in cluster.kinds if kind.group == API}
         if not {"flowschemas", "prioritylevelconfigurations"} <= kinds.keys():
             raise NotEvaluated(f"the API server does not serve {API}")
         version = kinds["flowschemas"].api_version
-        return cls(
-            *(
-                cluster.resource(version, kind).list()
-                for kind in ("FlowSchema", "PriorityLevelConfiguration")
-            )
-        )
+        schemas = cluster.resource(version, "FlowSchema").list()
+        levels = cluster.resource(version, "PriorityLevelConfiguration").list()
+        return cls(schemas, levels)
 
     def flow(self, uids: tuple[str, str] | None) -> Flow | None:
         """Returns the flow for these UIDs; None without a header, or if the objects were created after the list."""
-        if uids is None or uids[0] not in self._schemas or uids[1] not in self._levels:
+        if uids is None:
             return None
-        name, by = self._schemas[uids[0]]
-        return Flow(name, self._levels[uids[1]], by)
+
+        schema_uid, level_uid = uids
+        if schema_uid not in self._schemas or level_uid not in self._levels:
+            return None
+
+        name, by = self._schemas[schema_uid]
+        return Flow(name, self._levels[level_uid], by)
 
 
 def uids_of(headers: Mapping[str, str]) -> tuple[str, str] | None:

@@ -1,4 +1,11 @@
-"""Traces an authorizer's reason back to the binding, the role and the rule that allowed a request."""
+"""Traces an authorizer's reason back to the binding, the role and the rule that allowed a request.
+
+The RBAC authorizer gives a reason such as this one, where ``shop`` is the namespace::
+
+    RBAC: allowed by RoleBinding "devs/shop" of ClusterRole "edit" to Group "developers"
+
+`explain` extends a reason with the matching rule, and `remedy` and `usual_in` read the result.
+"""
 
 from __future__ import annotations
 
@@ -113,7 +120,9 @@ def granted_by(reason: str) -> tuple[str, str, str] | None:
     grant = objects_in(reason)
     if not grant:
         return None
-    return (grant[0].namespace, grant[0].name, authorizer_name(grant[1]))
+
+    binding, subject = grant
+    return binding.namespace, binding.name, authorizer_name(subject)
 
 
 def responsible(binding_namespace: str, home: str) -> str:
@@ -136,7 +145,7 @@ def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
     if not grant or pair is None:
         return reason
 
-    # "BINDING/NAMESPACE".
+    # The reason names a RoleBinding as "BINDING/NAMESPACE", and its Role is in that namespace.
     namespace = grant["name"].partition("/")[2] if grant["role"] == "Role" else ""
     try:
         role = cluster.resource(_API, grant["role"]).find(grant["rolename"], namespace)

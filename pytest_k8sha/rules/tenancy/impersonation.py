@@ -29,7 +29,7 @@ def by_impersonation(cluster: Cluster, persona: Persona) -> Client:
 def by_kubeconfig(cluster: Cluster, path: str, context: str, persona: Persona) -> Client:
     """Returns a client for a kubeconfig context, under the impact ceiling of ``cluster``. Raises `EnvironmentFailure`
     unless the context provably points to this cluster."""
-    # here: every command that reads a fleet imports this module.
+    # Imported late, because every command that reads a fleet imports this module.
     from pytest_k8sha.clusters.kube.client import Client
 
     if cluster.state.provider == "twin":

@@ -56,9 +56,8 @@ def remains(cluster: Cluster, tenant: Tenant) -> Remains:
     identifiers = identifiers_of(tenant)
     left = Remains()
     for kind in cluster.kinds:
-        if "list" not in kind.verbs or (
-            kind.kind in TRANSIENT_KINDS and kind.group in _TRANSIENT_GROUPS
-        ):
+        is_transient = kind.kind in TRANSIENT_KINDS and kind.group in _TRANSIENT_GROUPS
+        if "list" not in kind.verbs or is_transient:
             continue
 
         try:
@@ -68,42 +67,39 @@ def remains(cluster: Cluster, tenant: Tenant) -> Remains:
             continue
 
         for obj in items:
-            meta = obj["metadata"]
-            if kind.namespaced:
-                grants_access = (kind.group, kind.plural) in GRANTING_KINDS and refers_to(
-                    obj, identifiers
-                )
-                # An operator may keep custom resources about the tenant in a namespace of its own.
-                is_record = (
-                    "." in kind.group
-                    and not kind.group.endswith(".k8s.io")
-                    and tenant.name in meta["name"]
-                )
-                is_leftover = (
-                    meta.get("namespace") in tenant.namespaces or grants_access or is_record
-                )
-            else:
-                is_leftover = (
-                    tenant.name in meta["name"]
-                    or meta["name"] in tenant.namespaces
-                    or refers_to(obj, identifiers)
-                )
-
-            if is_leftover:
-                terminating = bool(meta.get("deletionTimestamp"))
-                finalizers = tuple(meta.get("finalizers") or ()) if terminating else ()
-                owners = {
-                    o["name"]
-                    for o in meta.get("ownerReferences") or []
-                    if built_in(o) == "Namespace"
-                }
-                being_deleted = terminating or bool(owners & set(tenant.namespaces))
-                left.found.append(
-                    Leftover(
-                        kind, meta["name"], meta.get("namespace", ""), finalizers, being_deleted
-                    )
-                )
+            if _belongs_to(tenant, identifiers, kind, obj):
+                left.found.append(_leftover(tenant, kind, obj["metadata"]))
     return left
+
+
+def _belongs_to(
+    tenant: Tenant, identifiers: frozenset[str], kind: Kind, obj: dict[str, Any]
+) -> bool:
+    """Whether an object is in one of the tenant's namespaces, or refers to the tenant."""
+    meta = obj["metadata"]
+    if not kind.namespaced:
+        is_named_after = tenant.name in meta["name"] or meta["name"] in tenant.namespaces
+        return is_named_after or refers_to(obj, identifiers)
+
+    if meta.get("namespace") in tenant.namespaces:
+        return True
+    if (kind.group, kind.plural) in GRANTING_KINDS and refers_to(obj, identifiers):
+        return True
+
+    # An operator may keep custom resources about the tenant in a namespace of its own.
+    is_custom = "." in kind.group and not kind.group.endswith(".k8s.io")
+    return is_custom and tenant.name in meta["name"]
+
+
+def _leftover(tenant: Tenant, kind: Kind, meta: dict[str, Any]) -> Leftover:
+    terminating = bool(meta.get("deletionTimestamp"))
+    finalizers = tuple(meta.get("finalizers") or ()) if terminating else ()
+
+    # The garbage collector deletes what a deleted namespace owned.
+    references = meta.get("ownerReferences") or []
+    owners = {owner["name"] for owner in references if built_in(owner) == "Namespace"}
+    being_deleted = terminating or not owners.isdisjoint(tenant.namespaces)
+    return Leftover(kind, meta["name"], meta.get("namespace", ""), finalizers, being_deleted)
 
 
 def identifiers_of(tenant: Tenant) -> frozenset[str]:

@@ -117,6 +117,7 @@ def read_file(path: Path) -> MappingFile:
         lambda: MappingFile.model_validate(document.data), document.lines, describe=_message
     )
     document.report_all(errors)
+    # The position of the first tenant that has each name and each namespace.
     owners: dict[tuple[str, str], int] = {}
     for i, tenant in enumerate(file.tenants if file else ()):
         for key, values in (("name", [tenant.name]), ("namespaces", tenant.namespaces)):
@@ -137,7 +138,7 @@ def read_file(path: Path) -> MappingFile:
             except FileProblems as error:
                 problems += error.problems
             except (UsageError, KeyError, TypeError, AttributeError) as error:
-                # The last three: a malformed kubeconfig.
+                # A malformed kubeconfig raises KeyError, TypeError or AttributeError.
                 key = "context" if persona.context else "kubeconfig"
                 document.report(("tenants", i, "personas", role, key), str(error))
     return document.result(file)

@@ -1,4 +1,14 @@
-"""Groups namespaces into tenants: by their labels and owners, and by the users that are bound in them."""
+"""Groups namespaces into tenants: by their labels and owners, and by the users that are bound in
+them.
+
+`platform_namespaces` first sets aside the namespaces of the cluster and its add-ons. `group`
+then gives each other namespace the first owner that it finds:
+
+- the label that the user chose;
+- a namespace manager;
+- the cluster's own owner label, such as ``example.com/team``;
+- the users and groups of its RoleBindings: namespaces that bind the same ones are one tenant.
+"""
 
 from __future__ import annotations
 
@@ -317,15 +327,16 @@ def _by_bindings(
             yield [name], Owner(name, "no label or binding identifies its owner")
 
     for distinctive, members in by_subjects.items():
-        columns = zip(*(name.split("-") for name in members), strict=False)
-        common_parts = [
-            column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns)
-        ]
-        name = "-".join(common_parts) or min(distinctive).partition(" ")[2]
-        yield (
-            members,
-            Owner(name, f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}"),
-        )
+        name = _common_prefix(members) or min(distinctive).partition(" ")[2]
+        reason = f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}"
+        yield members, Owner(name, reason)
+
+
+def _common_prefix(names: Iterable[str]) -> str:
+    """Returns the leading words that all names share: ``shop`` for ``shop-dev`` and ``shop-prod``."""
+    columns = zip(*(name.split("-") for name in names), strict=False)
+    shared = takewhile(lambda words: len(set(words)) == 1, columns)
+    return "-".join(words[0] for words in shared)
 
 
 def _main_first(names: Iterable[str], owner: str) -> tuple[str, ...]:

@@ -29,9 +29,18 @@ class Reader:
     at: str = ""
 
     def get(self, path: str, **query: Any) -> Any:
-        """Raises `ApiError`, and `TransportError` when the deadline passes first."""
+        """Sends a GET request. Raises `ApiError`, and `TransportError` when the deadline passes first."""
         left = max(0.05, self.clock.left)
         return self.cluster.client.request("GET", path, query=query or None, timeout=left)
+
+    def _cached(self, path: str) -> list[dict[str, Any]] | None:
+        """Returns the nodes or pods, the largest lists, if a read-only run has already listed them."""
+        target = Target.of(path)
+        snapshot = self.cluster.snapshot
+        kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)
+        if kind and snapshot.read_only and snapshot.cached("v1", kind) is not None:
+            return snapshot.list("v1", kind, target.namespace)
+        return None
 
     def list(self, section: str, path: str) -> list[dict[str, Any]] | None:
         """The objects of a collection; None, with the reason noted, when it cannot be read."""
@@ -41,14 +50,11 @@ class Reader:
             return None
 
         try:
-            target, lists = Target.of(path), self.cluster.snapshot
-            # The largest, which checks have often listed.
-            kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)
-            is_cached = kind and lists.read_only and lists.cached("v1", kind) is not None
-            cached = lists.list("v1", kind, target.namespace) if kind and is_cached else None
-            answer: Any = (
-                self.get(path, limit=OBJECTS) if cached is None else {"items": cached[:OBJECTS]}
-            )
+            cached = self._cached(path)
+            if cached is None:
+                answer: Any = self.get(path, limit=OBJECTS)
+            else:
+                answer = {"items": cached[:OBJECTS]}
         except K8shaError as error:
             self.missing.append(f"{section}: {error}")
             return None
@@ -60,6 +66,7 @@ class Reader:
         return list(answer.get("items") or [])
 
     def tell(self, section: str, line: str, *, notable: bool = False) -> None:
+        """Adds a line to a section of the diagnosis. ``notable`` marks it as anomalous."""
         self.lines.append((section, line, notable))
 
 

@@ -78,9 +78,10 @@ def event(obj: Obj) -> tuple[str, bool]:
 def quota(obj: Obj) -> tuple[str, bool]:
     hard = obj.get("status", {}).get("hard") or {}
     used = obj.get("status", {}).get("used") or {}
-    return f"{name_of(obj)}: " + ", ".join(
-        f"{k} {used.get(k, '?')} of {v}" for k, v in hard.items()
-    ), False
+    amounts = [
+        f"{resource} {used.get(resource, '?')} of {limit}" for resource, limit in hard.items()
+    ]
+    return f"{name_of(obj)}: {', '.join(amounts)}", False
 
 
 def limits(obj: Obj) -> tuple[str, bool]:
@@ -139,6 +140,7 @@ def claim(obj: Obj) -> tuple[str, bool]:
 
 
 def keys(obj: Obj) -> tuple[str, bool]:
+    """Summarizes a ConfigMap or a Secret by the names of its keys."""
     names = [*(obj.get("data") or {}), *(obj.get("binaryData") or {})]
     type_prefix = f"{obj['type']}, " if obj.get("type") else ""
     return f"{name_of(obj)}: {type_prefix}keys {', '.join(names) or 'none'}", False

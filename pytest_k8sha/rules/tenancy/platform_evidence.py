@@ -37,14 +37,14 @@ def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
             name for name in bound for roles in bound[name].values() if roles - FOR_USERS
         }
         bindings = [*bindings, *cluster.snapshot.current(API_VERSION, "ClusterRoleBinding")]
-        evidence.add_on_share, evidence.own_namespaces = _read(
+        evidence.add_on_share, evidence.own_namespaces = _read_evidence(
             cluster, map(name_of, namespaces), bindings
         )
 
     return platform_namespaces(namespaces, bound, keys, evidence)
 
 
-def _read(
+def _read_evidence(
     cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]
 ) -> tuple[dict[str, float], set[str]]:
     """Returns `Evidence.add_on_share` and `Evidence.own_namespaces`."""
@@ -57,6 +57,7 @@ def _read(
         is_program_role = not scope and role not in {*FOR_USERS, "cluster-admin"}
         from_chart = any(key.startswith("app.kubernetes.io/") for key in labels_of(binding))
         for subject in binding.get("subjects") or ():
+            # system:serviceaccount:NAMESPACE:NAME, or the group system:serviceaccounts:NAMESPACE.
             match subject_name(subject, scope).split(":"):
                 case ["system", "serviceaccount" | "serviceaccounts", home, *account]:
                     if scope or role not in read_only:

@@ -40,6 +40,7 @@ def image(tenant: Tenant) -> str:
 
 
 def _fields(tenant: Tenant) -> Fields:
+    """Returns the labels and the image for a tenant's pods: as it declares them, or as its copied pods have them."""
     labels = tenant.expects.labels
     registries = tenant.expects.registries
     if not (labels or registries) and tenant.cluster.state.provider == "twin":
@@ -152,9 +153,8 @@ class Violation:
         for key in self.unset:
             context.pop(key, None)
 
-        if self.context.get("privileged") or "SYS_ADMIN" in (context.get("capabilities") or {}).get(
-            "add", []
-        ):
+        added = (context.get("capabilities") or {}).get("add", [])
+        if self.context.get("privileged") or "SYS_ADMIN" in added:
             # Otherwise validation rejects the pod before any policy.
             context.pop("allowPrivilegeEscalation", None)
 
@@ -245,7 +245,11 @@ CONTAINER, INIT, SIDECAR = "a container", "an init container", "a sidecar"
 
 @dataclass(frozen=True)
 class Variant:
-    """A violation in one container type: the compliant pod (the positive control), and the pod with the violation."""
+    """A violation in one container type.
+
+    ``breach`` is the violation and ``place`` the container type. ``right`` is the compliant pod
+    (the positive control), and ``wrong`` the same pod with the violation.
+    """
 
     breach: Violation
     place: str
@@ -259,9 +263,9 @@ class Variant:
 
 
 def _tested_container(manifest: Manifest) -> Manifest:
-    container: Manifest = (
-        manifest["spec"].get("initContainers") or manifest["spec"]["containers"]
-    )[0]
+    """Returns the container that gets the violation: the init container if there is one."""
+    containers = manifest["spec"].get("initContainers") or manifest["spec"]["containers"]
+    container: Manifest = containers[0]
     return container
 
 

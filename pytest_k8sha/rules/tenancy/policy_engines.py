@@ -65,12 +65,13 @@ def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:
     """Yields the rules that apply to a namespace. Raises `ApiError` and `TransportError`."""
     for kind in cluster.kinds:
         for engine in ADMISSION_ENGINES:
-            if engine.is_policy(kind):
-                metadata = cluster.resource("v1", "Namespace").get(namespace)["metadata"]
-                for policy in cluster.resource(kind.api_version, kind.kind).list(
-                    namespace if kind.namespaced else ""
-                ):
-                    yield from engine.rules(policy, metadata)
+            if not engine.is_policy(kind):
+                continue
+
+            metadata = cluster.resource("v1", "Namespace").get(namespace)["metadata"]
+            scope = namespace if kind.namespaced else ""
+            for policy in cluster.resource(kind.api_version, kind.kind).list(scope):
+                yield from engine.rules(policy, metadata)
 
 
 def matches_namespace(match: Object, namespace: Mapping[str, Any]) -> bool:

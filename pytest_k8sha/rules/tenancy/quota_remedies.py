@@ -39,7 +39,11 @@ class QuotaRemedies:
 
     @classmethod
     def read(cls, cluster: Cluster, namespace: str) -> QuotaRemedies:
-        """Without permission to list pods and LimitRanges, the remedies keep their warnings but name no pod."""
+        """Reads the pods and LimitRanges of a namespace.
+
+        Without permission to list pods and LimitRanges, the remedies keep their warnings but
+        name no pod.
+        """
         try:
             pods = cluster.snapshot.current("v1", "Pod", namespace)
             limit_ranges = cluster.snapshot.current("v1", "LimitRange", namespace)
@@ -53,7 +57,7 @@ class QuotaRemedies:
         )
 
     def add_quota(self, *resources: str) -> str:
-        """Adds resources to a quota, after the defaults that this requires."""
+        """Returns the remedy that adds resources to a quota, after the defaults that this requires."""
         add = (
             f"add {', '.join(resources)} to a ResourceQuota without scopes, above the current usage and with room for "
             "rolling updates"
@@ -94,7 +98,7 @@ class QuotaRemedies:
         return missing
 
     def add_priority_quota(self, name: str) -> str:
-        """Adds a quota for a PriorityClass."""
+        """Returns the remedy that adds a quota for a PriorityClass."""
         users = [pod for pod, spec in self.pods.items() if spec.get("priorityClassName") == name]
         add = f"add a ResourceQuota with a scopeSelector for PriorityClass {name}"
         if not users:
@@ -105,11 +109,14 @@ class QuotaRemedies:
         )
 
     def set_defaults(self, name: str) -> str:
-        """Adds the default limit and request of ``cpu`` or ``memory``."""
+        """Returns the remedy that adds the default limit and request of ``cpu`` or ``memory``."""
         return f"set {self._default_limit(name)} and a small defaultRequest.{name} in a LimitRange of type Container"
 
     def set_range(self, name: str) -> str:
-        """Adds the minimum, maximum and ratio. Without defaults, the API server uses the maximum as the request."""
+        """Returns the remedy that adds the minimum, maximum and ratio of a resource.
+
+        Without defaults, the API server uses the maximum as the request.
+        """
         sizes = []
         for pod, values in self._containers():
             for part in ("requests", "limits"):
@@ -159,5 +166,5 @@ class QuotaRemedies:
 
 
 def _lacks(resources: Mapping[str, Any], part: str, name: str) -> bool:
-    """A request defaults to the container's limit."""
+    """Whether a container's ``requests`` or ``limits`` lack a resource. A request defaults to the limit."""
     return not any(name in (resources.get(key) or {}) for key in (part, "limits"))

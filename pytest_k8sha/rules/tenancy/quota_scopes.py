@@ -47,7 +47,7 @@ class Scope:
     values: frozenset[str] = frozenset()
 
     def matches(self, pod: PodTraits) -> bool:
-        """A scope that does not apply to pods, such as one for volumes, matches no pod."""
+        """Whether a pod is in this scope. A scope for other objects, such as volumes, matches no pod."""
         match self.name:
             case "Terminating" | "NotTerminating":
                 return pod.terminating is (self.name == "Terminating")

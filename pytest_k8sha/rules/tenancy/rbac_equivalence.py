@@ -48,12 +48,12 @@ def group_by_bindings(
 
 def format_namespaces(spaces: Sequence[str]) -> str:
     """Formats a group of namespaces, to follow the subject in a message."""
-    suffix = (
-        f" and {len(spaces) - 1} more, where they have the same bindings" if len(spaces) > 1 else ""
-    )
-    if spaces[0]:
-        return f"in {spaces[0]}{suffix}"
-    return "at the cluster scope"
+    first, *others = spaces
+    if not first:
+        return "at the cluster scope"
+    if others:
+        return f"in {first} and {len(others)} more, where they have the same bindings"
+    return f"in {first}"
 
 
 def _namespaces_by_subject(cluster: Cluster) -> dict[str, list[str]] | None:

@@ -181,7 +181,7 @@ def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
     anonymous = subject in ANONYMOUS_SUBJECTS
     if pair.tolerable or (namespace, pair) == CLUSTER_INFO:
         return True
-    # removed in Kubernetes 1.25; EKS bound one to all users.
+    # PodSecurityPolicy was removed in Kubernetes 1.25. EKS bound one to all users.
     if pair.resource == "podsecuritypolicies":
         return True
     if any(
@@ -198,7 +198,7 @@ def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
 
 
 def namespace_of(binding: Object) -> str:
-    """Empty for a ClusterRoleBinding, whose namespace the API server ignores."""
+    """Returns the namespace of a binding; empty for a ClusterRoleBinding, where the API server ignores it."""
     if binding.get("kind") == "ClusterRoleBinding":
         return ""
     return str(binding["metadata"].get("namespace") or "")

@@ -30,19 +30,22 @@ def subject_name(subject: dict[str, Any], namespace: str) -> str:
 
 
 class _Grant(NamedTuple):
+    """A binding as it applies to one of its subjects, with the rules of its role."""
+
     binding: dict[str, Any]
     subject: int
     """The position in the binding's subjects."""
     rules: list[dict[str, Any]]
 
     def order(self) -> tuple[bool, bool, str, int]:
+        """Returns the sort key: ClusterRoleBindings first, and RoleBindings of user-facing roles last."""
         is_namespaced = "namespace" in self.binding["metadata"]
         role = self.binding["roleRef"]
         is_usual = is_namespaced and role["kind"] == "ClusterRole" and role["name"] in FOR_USERS
         return is_namespaced, is_usual, name_of(self.binding), self.subject
 
     def reason(self) -> str:
-        """Formats it like plugin/pkg/auth/authorizer/rbac of Kubernetes."""
+        """Returns the reason that the RBAC authorizer gives (plugin/pkg/auth/authorizer/rbac of Kubernetes)."""
         namespace = self.binding["metadata"].get("namespace")
         role = self.binding["roleRef"]
         name = name_of(self.binding)
@@ -68,6 +71,8 @@ class RbacRules:
             for kind in ("ClusterRole", "Role")
             for role in cluster.snapshot.current(API_VERSION, kind)
         }
+        # The key is the binding's namespace, whether the subject is a group, and the subject's
+        # name.
         self._grants: defaultdict[tuple[str, bool, str], list[_Grant]] = defaultdict(list)
         for kind in ("ClusterRoleBinding", "RoleBinding"):
             for binding in cluster.snapshot.current(API_VERSION, kind):
@@ -82,7 +87,7 @@ class RbacRules:
 
     @classmethod
     def of_cluster(cls, cluster: Cluster) -> RbacRules:
-        """The checks of a read-only run share one instance."""
+        """Returns the rules of a cluster. The checks of a read-only run share one instance."""
         return cluster.snapshot.derived("rbac", lambda: cls(cluster))
 
     def of(self, user: str, groups: Iterable[str], namespace: str) -> list[dict[str, Any]]:

@@ -62,6 +62,7 @@ class Quota:
         return all(scope.matches(ORDINARY) for scope in self.scopes)
 
     def left(self, resource: str) -> Fraction:
+        """Returns how much of a resource is still unused."""
         return self.hard[resource] - self.used.get(resource, Fraction(0))
 
 
@@ -105,11 +106,9 @@ def bounded(
         if not bounding:
             observation = "no quota bounds it"
         elif uncounted_pods:
-            missed = (
-                "every claim"
-                if resource in {"persistentvolumeclaims", "requests.storage"}
-                else uncounted_pods[0]
-            )
+            missed = str(uncounted_pods[0])
+            if resource in {"persistentvolumeclaims", "requests.storage"}:
+                missed = "every claim"
             observation = f"bounded only within a scope, {by}: not for {missed}"
         else:
             observation = f"bounded {by}"
@@ -145,7 +144,11 @@ def unbounded(quotas: Iterable[Quota], resource: str) -> list[PodTraits]:
 
 @dataclass
 class Bounds:
-    """The strictest bounds of all LimitRanges of a namespace for one type, by resource."""
+    """The strictest bounds of all LimitRanges of a namespace for one type, by resource.
+
+    ``least``, ``most``, ``ratio``, ``default`` and ``request`` stand for the fields min, max,
+    maxLimitRequestRatio, default and defaultRequest. ``names`` are those of the LimitRanges.
+    """
 
     least: dict[str, Fraction] = field(default_factory=dict)
     most: dict[str, Fraction] = field(default_factory=dict)
@@ -155,6 +158,7 @@ class Bounds:
     names: list[str] = field(default_factory=list)
 
     def small(self, resource: str) -> Fraction:
+        """Returns the `SMALL` size of a resource, moved into the allowed range."""
         least = max(SMALL[resource], self.least.get(resource, Fraction(0)))
         return min(least, self.most.get(resource, least))
 
@@ -179,6 +183,7 @@ def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
 def _narrow(
     limits: dict[str, Fraction], quantities: Mapping[str, str] | None, strictest: Any
 ) -> None:
+    """Merges quantities into ``limits``. ``strictest`` is ``min`` or ``max``, and chooses between two values."""
     for resource, text in (quantities or {}).items():
         value = parse(text)
         limits[resource] = strictest(limits[resource], value) if resource in limits else value

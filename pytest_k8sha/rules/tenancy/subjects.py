@@ -17,17 +17,21 @@ if TYPE_CHECKING:
 
 
 def about_namespace(judge: Judge, namespace: str, *related: object) -> Judge:
+    """Returns a judge whose findings are about a namespace."""
     return about(judge.within(namespace), ObjectRef.for_namespace(namespace), *related)
 
 
 def about_tenant(judge: Judge, tenant: Tenant, *related: object) -> Judge:
-    """Violations are attributed to the tenant's default namespace."""
+    """Returns a judge whose findings are about a tenant. Violations are attributed to its default namespace."""
     return about(judge.within(tenant.namespace), tenant, *related)
 
 
 def about_persona(judge: Judge, persona: Persona, namespaces: Sequence[str] = ()) -> Judge:
-    """For a persona's requests in ``namespaces``. The cluster is related if the requests can affect any tenant: they
-    are in several namespaces, or at the cluster scope, which is the empty name."""
+    """Returns a judge whose findings are about a persona's requests in ``namespaces``.
+
+    The cluster is related if the requests can affect any tenant: they are in several namespaces,
+    or at the cluster scope, which is the empty name.
+    """
     related = [ObjectRef.for_name(persona.user, "User")]
     related += [ObjectRef.for_namespace(name) for name in (*namespaces[:1], persona.home) if name]
     if len(namespaces) > 1 or "" in namespaces:

@@ -27,14 +27,8 @@ class Teams:
         """Returns the team that an object's label names. Empty if the owner of its namespace applies."""
         namespace = obj["metadata"].get("namespace", "")
         labels = labels_of(obj)
-        team = next(
-            (
-                labels[key]
-                for key in self.keys[: self.usable_keys.get(namespace)]
-                if labels.get(key)
-            ),
-            "",
-        )
+        keys = self.keys[: self.usable_keys.get(namespace)]  # all, if the namespace has no owner
+        team = next((labels[key] for key in keys if labels.get(key)), "")
         return "" if team == self.namespaces.get(namespace) else team
 
 

@@ -75,7 +75,7 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
         from pytest_k8sha.rules.tenancy.network import policy
 
         objects = manifests.load([*files, *order.overlays], values)
-        # reports invalid NetworkPolicies with their line.
+        # Loaded only to report invalid NetworkPolicies with their line.
         policy.load([*files, *order.overlays], values=values)
     if not filled.personas:
         raise UsageError("a tenant without a template needs personas", value=order.name)
@@ -85,7 +85,7 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
 
 
 def read(path: Path, values: dict[str, str]) -> TenantFile:
-    """Raises `FileProblems`."""
+    """Reads a ``tenant.yaml`` and fills in its placeholders. Raises `FileProblems`."""
     problems: list[FileProblem] = []
     documents = parse_file(path, problems)
     if problems or not documents:
@@ -158,6 +158,7 @@ def establish(cluster: Cluster, order: TenantOrder, model: TenancyModel | None =
         spaces = [o for o in objects if built_in(o) == "Namespace"]
         tenant_namespaces = tenant.namespaces if filled.template else ()
         refuse_foreign(cluster, [*(o["metadata"]["name"] for o in spaces), *tenant_namespaces])
+        # Definitions and namespaces come first, because the other objects need them.
         cluster.apply([o for o in objects if o["kind"] == "CustomResourceDefinition"])
         created = make_namespaces(cluster, spaces)
         for namespace in tenant.namespaces:

@@ -31,10 +31,10 @@ def proposed(
             "all namespaces belong to the platform", remedy="pass a mapping: tenants=existing:FILE"
         )
 
-    names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (
-        ", …" if tenants[SHOWN:] else ""
-    )
-    command = commands.command("k8sha tenants find --cluster {}", _order(cluster))
+    names = ", ".join(tenant.name for tenant in tenants[:SHOWN])
+    if len(tenants) > SHOWN:
+        names = f"{names}, …"
+    command = commands.command("k8sha tenants find --cluster {}", _cluster_option(cluster))
     note = (
         f"cluster {cluster.name} has no mapping, so its tenants were inferred ({names}). To correct them, run "
         f"`{command} > tenants.yaml`, edit the file, and add "
@@ -60,7 +60,7 @@ def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
     return lambda namespace: any(file.is_platform(namespace) for file in files)
 
 
-def _order(cluster: Cluster) -> str:
+def _cluster_option(cluster: Cluster) -> str:
     """Returns the value of ``--cluster`` for an existing cluster. A comma in a name would begin another key."""
     state = cluster.state
     name = state.context

@@ -106,10 +106,10 @@ def _uses_in(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[Use]:
 def counts_unknown_kind(cluster: Cluster, resource: str) -> bool:
     """Whether a quota counts objects of a kind that the server does not have."""
     prefix, _, kind = resource.rpartition("/")
-    return prefix == "count" and not (
-        cluster.client.discovery.unavailable
-        or any(kind == served_kind.qualified for served_kind in cluster.kinds)
-    )
+    # If discovery failed for an API group, the kind may exist all the same.
+    if prefix != "count" or cluster.client.discovery.unavailable:
+        return False
+    return all(kind != served_kind.qualified for served_kind in cluster.kinds)
 
 
 def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
@@ -123,7 +123,7 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
                 totals[resource] += requested(pod["spec"], resource)
 
         for claim in cluster.snapshot.current("v1", "PersistentVolumeClaim", namespace):
-            totals["storage"] += _of(
+            totals["storage"] += _amount(
                 (claim["spec"].get("resources") or {}).get("requests"), "storage"
             )
 
@@ -138,7 +138,7 @@ def requested(spec: Mapping[str, Any], resource: str) -> Fraction:
     """Returns a pod's effective request for one resource."""
     sidecars = init_peak = Fraction(0)
     for container in spec.get("initContainers") or []:
-        request = _of((container.get("resources") or {}).get("requests"), resource)
+        request = _amount((container.get("resources") or {}).get("requests"), resource)
         if container.get("restartPolicy") == "Always":
             sidecars += request
             init_peak = max(init_peak, sidecars)
@@ -146,13 +146,13 @@ def requested(spec: Mapping[str, Any], resource: str) -> Fraction:
             init_peak = max(init_peak, sidecars + request)
 
     running = sum(
-        (_of((c.get("resources") or {}).get("requests"), resource) for c in spec["containers"]),
+        (_amount((c.get("resources") or {}).get("requests"), resource) for c in spec["containers"]),
         sidecars,
     )
-    return max(running, init_peak) + _of(spec.get("overhead"), resource)
+    return max(running, init_peak) + _amount(spec.get("overhead"), resource)
 
 
-def _of(quantities: Mapping[str, Any] | None, resource: str) -> Fraction:
+def _amount(quantities: Mapping[str, Any] | None, resource: str) -> Fraction:
     return parse((quantities or {}).get(resource, 0))
 
 

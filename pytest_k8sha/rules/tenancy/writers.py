@@ -36,9 +36,10 @@ def permitted(
 ) -> Iterator[Persona]:
     """Yields those who have a permission. Each is reviewed only when the next result is needed."""
     for person in people:
-        if person.may(
+        allowed, _ = person.may(
             verb, group=group, resource=resource, subresource=subresource, namespace=namespace
-        )[0]:
+        )
+        if allowed:
             yield person
 
 
@@ -48,9 +49,8 @@ def authors(
     """Returns every persona, including service accounts, that may write such objects in the tenant's first namespace.
     If none may, the administrator represents the controllers that write them."""
     writers = permitted(tenant.people(), tenant.namespace, verb, resource, group)
-    return [(str(person), person.client) for person in writers] or [
-        ("the administrator", tenant.cluster.client)
-    ]
+    clients = [(str(person), person.client) for person in writers]
+    return clients or [("the administrator", tenant.cluster.client)]
 
 
 def writer(tenant: Tenant, resource: str, group: str = "") -> tuple[Persona | None, bool]:
