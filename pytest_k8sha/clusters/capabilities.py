@@ -78,7 +78,8 @@ class Capabilities:
         for requirement in requires:
             at_least = _AT_LEAST.fullmatch(requirement)
             available = self.counts.get(at_least[1], 0) if at_least else 0
-            if available >= int(at_least[2]) if at_least else self._has(requirement):
+            is_met = available >= int(at_least[2]) if at_least else self._has(requirement)
+            if is_met:
                 continue
 
             unknown = _reason(requirement, self.unread) or _reason(requirement, self.forbidden)
@@ -160,9 +161,10 @@ def remedy(requires: Iterable[str]) -> str | None:
 
 
 def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
-    """Probes with reads and access reviews only. Anything unreadable is listed as a problem, never assumed.
+    """Detects the capabilities of a cluster, and adds those that its provider has ``provided``.
 
-    Raises `TransportError` or `ApiError` if not even the version can be read.
+    It sends only reads and access reviews. Anything unreadable is listed as a problem, never
+    assumed. Raises `TransportError` or `ApiError` if not even the version can be read.
     """
     capabilities = Capabilities(version=str(client.get("/version").get("gitVersion", "")))
     capabilities.known.update(provided)
@@ -180,9 +182,8 @@ def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
             )
             capabilities.problems.append(str(problem))
             denied = isinstance(problem, ApiError) and problem.status == 403
-            (capabilities.forbidden if denied else capabilities.unread).update(
-                dict.fromkeys(prefixes, str(problem))
-            )
+            reasons = capabilities.forbidden if denied else capabilities.unread
+            reasons.update(dict.fromkeys(prefixes, str(problem)))
     return capabilities
 
 
@@ -192,6 +193,7 @@ def _reason(need: str, reasons: Mapping[str, str]) -> str:
     if groups:
         return next(filter(None, (_reason(f"api:{group}", reasons) for group in groups)), "")
 
+    # "nodes>=3" is looked up as "nodes", and "kind:PLURAL.GROUP" as "kind" and then "api:GROUP".
     family, _, name = need.partition(":")
     family = family.partition(">=")[0]
     group = name.partition(".")[2] if family == "kind" else name

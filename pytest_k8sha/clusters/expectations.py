@@ -9,6 +9,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
 
 def address(value: str) -> str:
+    """Returns an IP address in its standard form. Raises `ValueError` for any other text."""
     try:
         return str(ip_address(value))
     except ValueError as error:

@@ -51,6 +51,10 @@ class JournalledFaults:
         self._open: dict[tuple[str, int], list[int]] = {}
 
     def __getattr__(self, name: str) -> Any:
+        """Returns a method of the provider's faults. One of `_TARGETS` is wrapped, so that it opens
+        a journal entry before it injects a fault, and closes the target's entries after it undoes
+        one.
+        """
         method = getattr(self._faults, name)
         target = next(
             (target for target in _TARGETS if name in (*target.inject, *target.undo)), None
@@ -58,6 +62,7 @@ class JournalledFaults:
         if target is None:
             return method
 
+        # The protocol's signature gives names to the arguments, which fill the target's name.
         signature = inspect.signature(
             getattr(Faults, name, None) or getattr(SupportsPartitions, name)
         )

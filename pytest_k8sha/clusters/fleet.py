@@ -91,7 +91,11 @@ class Fleet(Mapping[str, Cluster]):
 
 
 class FleetEntry:
-    """The origin of one of the run's clusters, stored in ``fleet.json``."""
+    """One of the run's clusters, as stored in ``fleet.json``.
+
+    ``place`` is its folder, and ``problem`` why it is unavailable. ``reused`` marks a kept cluster.
+    The other fields are those of its `ClusterOrder`.
+    """
 
     def __init__(
         self,

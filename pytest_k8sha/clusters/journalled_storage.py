@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class JournalledStorage:
-    """See `pytest_k8sha.clusters.providers.base.Storage`."""
+    """A `pytest_k8sha.clusters.providers.base.Storage` whose `replace` is journalled as a fault."""
 
     def __init__(self, cluster: str, storage: Storage, journal: Journal) -> None:
         self._cluster = cluster

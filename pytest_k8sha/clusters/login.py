@@ -13,7 +13,7 @@ from pytest_k8sha.core.safety.guard import Guard
 
 class _UnlabelledGuard(Guard):
     def stamp(self, body: Mapping[str, Any]) -> dict[str, Any]:
-        """With the labels of a run, the next run would delete the objects as leftovers."""
+        """Adds no labels: with those of a run, the next run would delete the objects as leftovers."""
         return dict(body)
 
 
@@ -70,6 +70,7 @@ def create(context: Context, role: dict[str, Any], private: Path) -> tuple[dict[
 
 
 def _owners(namespace: dict[str, Any]) -> list[dict[str, str]]:
+    """Returns the ``ownerReferences`` of an object that this namespace owns."""
     return [
         {
             "apiVersion": "v1",

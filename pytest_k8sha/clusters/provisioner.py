@@ -120,6 +120,7 @@ class ClusterProvisioner:
         journal: Journal,
         owner: ProcessId | None,
     ) -> ClusterState:
+        """Journals and creates one cluster in ``folder``, and saves its state."""
         provider = self.registry.get(order.provider)
         number = journal.intent("cluster", cluster=name, provider=order.provider, place=str(folder))
 

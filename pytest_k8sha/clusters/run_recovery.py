@@ -60,7 +60,11 @@ class Recovered:
 
 @dataclass
 class RunRecovery:
-    """The clean-up after one run."""
+    """The clean-up after the run in ``folder``.
+
+    ``ways`` are the undo handlers by name. With ``dry_run`` it only reports. Without ``patient`` it
+    does not wait for the namespaces on a kept cluster to terminate.
+    """
 
     folder: Path
     settings: Settings
@@ -234,6 +238,9 @@ class RunRecovery:
         parallel_map(undo, with_handler, workers=8)
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
+        """Returns the undo handler that a fault's entry names; None if it names none, or an unknown
+        one.
+        """
         way = entry.data.get("way")
         # Testing the truth of the mapping would import the handlers of all systems, of which one may be broken.
         if way and self.ways is not None:
@@ -257,6 +264,7 @@ class RunRecovery:
         self._remove(_fault_name(entry), take)
 
     def _undo(self, state: ClusterState, entry: journal.Entry) -> None:
+        """Sends the undo requests of one fault, and then calls its handler if it has one."""
         undo = self._handler(entry)
         details = entry.data.get("way")
         cluster = self._connect(state, [entry])
@@ -352,6 +360,7 @@ class RunRecovery:
             return None
 
     def _state_of(self, name: str) -> ClusterState | None:
+        """Returns the state of the run's cluster, or else of the kept cluster, of this name."""
         for folder in (self.folder / "clusters" / name, self.settings.fleets / name):
             if (folder / STATE_FILE).exists():
                 return ClusterState.load(folder)
@@ -367,10 +376,12 @@ def _fault_name(entry: journal.Entry) -> str:
 
 
 def _end_process(data: dict[str, object]) -> None:
+    """Ends the process of a journal entry, and the other programs that run from its folder."""
     pid = data.get("pid")
     created = data.get("created")
     if isinstance(pid, int) and isinstance(created, float):
         identity = ProcessId(pid, created)
+        # A frozen process would not handle SIGTERM.
         identity.signal(signal.SIGCONT)
         identity.end(5.0)
 

@@ -54,6 +54,7 @@ class SetupVerbs(Verbs):
         try:
             with FileLock(path.with_suffix(".lock"), timeout=DEADLINE):
                 if not path.exists():
+                    # The empty object stays if the set-up fails, so that it is not run again.
                     files.write(path, "{}")
                     files.write(path, self._set_up(name, setup))
                 stored = json.loads(path.read_text())
@@ -71,6 +72,7 @@ class SetupVerbs(Verbs):
         return result
 
     def _set_up(self, name: str, setup: Callable[[], Any]) -> str:
+        """Calls ``setup`` with a shared namespace as the default, and returns its result as JSON."""
         outer = self.test_namespace
         self.test_namespace = cache(lambda: self.create_namespace("k8sha-shared"))
         try:

@@ -64,21 +64,21 @@ class Sweep:
         if _NAMESPACES in collections:
             namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
 
-        emptied: list[str] = []
+        deleting: list[str] = []
         for path in sorted(collections, key=lambda path: path == _NAMESPACES):
             if Target.of(path).namespace in namespaces:
                 continue  # deleted with its namespace
 
             try:
-                deleted = self._collection(path)
+                deleted = self._delete_in_collection(path)
             except K8shaError as error:
                 self._remains.append(f"{path} on {self._cluster.name}: {error}")
                 continue
 
             if deleted:
-                emptied.append(path)
+                deleting.append(path)
 
-        for path in emptied:
+        for path in deleting:
             if path == _NAMESPACES and only_built_in and self._ending is not None:
                 self._ending += sorted(namespaces)
                 continue
@@ -90,19 +90,22 @@ class Sweep:
                     timeout=GONE_DEADLINE,
                 )
             except K8shaError as error:
-                self._remains.append(f"{path} on {self._cluster.name}: {error}{self._why(path)}")
+                self._remains.append(
+                    f"{path} on {self._cluster.name}: {error}{self._why_stuck(path)}"
+                )
 
     def _is_empty(self, path: str) -> bool:
         return not self._items(path)
 
     def _items(self, path: str) -> list[dict[str, Any]]:
+        """Lists the objects with the run's label in a collection."""
         with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
             return list(
                 self._cluster.client.request("GET", path, query=self._query).get("items") or []
             )
         return []
 
-    def _collection(self, path: str) -> bool:
+    def _delete_in_collection(self, path: str) -> bool:
         """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
         target = Target.of(path)
         items = self._items(path)
@@ -138,6 +141,7 @@ class Sweep:
             except ApiError as error:
                 if error.status == 403 and path == _NAMESPACES:
                     denied[name] = error
+                # 404: it is gone already. 409: another object has its name by now.
                 elif error.status not in {404, 409}:
                     raise
 
@@ -147,8 +151,11 @@ class Sweep:
         return bool(items) and not self._dry_run
 
     def _await_cascade(self, denied: dict[str, ApiError]) -> None:
-        """An operator may deny the deletion of a namespace that it deletes with its parent. Raises the denial of a
-        namespace that outlives the others."""
+        """Waits for the other namespaces, and raises the denial of one that is then still not being
+        deleted.
+
+        An operator may deny the deletion of a namespace that it deletes with its parent.
+        """
         with suppress(WaitTimeout):  # the caller reports namespaces that are stuck
             eventually(
                 lambda: all(
@@ -161,7 +168,8 @@ class Sweep:
             if meta["name"] in denied and not meta.get("deletionTimestamp"):
                 raise denied[meta["name"]]
 
-    def _why(self, path: str) -> str:
+    def _why_stuck(self, path: str) -> str:
+        """Returns what blocks the deletion of each namespace, as the end of a message."""
         if path != _NAMESPACES:
             return ""
         names = [str(item["metadata"]["name"]) for item in self._items(path)]

@@ -17,7 +17,11 @@ if TYPE_CHECKING:
 
 
 class ProvisionedResource(NamedTuple):
-    """A resource provisioned for an object: its kind, the field that references it, and its retention policy field."""
+    """A resource that is provisioned for an object, such as the PersistentVolume of a claim.
+
+    The object names it in the field ``name`` of its ``part``, which is spec or status. ``policy``
+    is the field of the resource's spec that holds its retention policy.
+    """
 
     group: str
     plural: str
@@ -50,11 +54,12 @@ def release(client: Requests, group: str, plural: str, obj: Mapping[str, Any]) -
     `TransportError`.
     """
     provisioned = MADE.get((group, plural))
-    name = str((obj.get(provisioned.part) or {}).get(provisioned.name) or "") if provisioned else ""
-    kind = (
-        client.discovery.by_plural(provisioned.group, provisioned.plural) if provisioned else None
-    )
-    if provisioned is None or kind is None or not name.endswith(obj["metadata"]["uid"]):
+    if provisioned is None:
+        return
+
+    name = str((obj.get(provisioned.part) or {}).get(provisioned.name) or "")
+    kind = client.discovery.by_plural(provisioned.group, provisioned.plural)
+    if kind is None or not name.endswith(obj["metadata"]["uid"]):
         return
 
     resource = Resource(client, kind)

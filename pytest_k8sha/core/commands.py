@@ -14,6 +14,7 @@ from pathlib import PurePath
 
 _REWRITTEN = re.compile(r"(?<= )(?= )|(?<=#)(?=#(?:vso|teamcity)?\[)")
 """The places at which `core.text.one_line` would change a word."""
+# A command in backticks inside a message, such as `kubectl get pods`.
 _INLINE = re.compile(
     r"`(?:kubectl|k8sha|helm|kustomize|velero|etcdctl|etcdutl|kind|docker|podman) "
     r"(?:\"'\"|'[^']{0,300}'|[^`']){1,300}+`"
@@ -97,6 +98,7 @@ def truncate(text: str, length: int) -> str:
 
 
 def _literal(text: str) -> str:
+    """Quotes a text for the shell. Empty quotes split what `core.text.one_line` would change."""
     # zsh replaces =NAME by the path of a program.
     if text.startswith("=") and shlex.quote(text) == text:
         return f"'{text}'"
@@ -104,6 +106,7 @@ def _literal(text: str) -> str:
 
 
 def _escaped(text: str) -> str:
+    """Returns a shell substitution that prints characters which cannot be shown."""
     octal = "".join(f"\\{byte:03o}" for byte in text.encode("utf-8", "surrogatepass"))
     return f"\"$(printf '{octal}')\""
 

@@ -35,17 +35,17 @@ def _source(function: Callable[..., Any]) -> str:
     if not spans:
         return ""
 
-    first = min((line, column) for line, _, column, _ in spans)
-    last = max((line, column) for _, line, _, column in spans)
+    first_line, first_column = min((line, column) for line, _, column, _ in spans)
+    last_line, last_column = max((line, column) for _, line, _, column in spans)
     lines = [
         linecache.getline(code.co_filename, number).encode()
-        for number in range(first[0], last[0] + 1)
+        for number in range(first_line, last_line + 1)
     ]
     if not all(lines):
         return ""
 
-    lines[-1] = lines[-1][: last[1]]
-    lines[0] = lines[0][first[1] :]
+    lines[-1] = lines[-1][:last_column]
+    lines[0] = lines[0][first_column:]
     text = b"".join(lines).decode("utf-8", "replace")
     for closed in (text, f"{text})"):  # a bracket at the end belongs to no instruction
         with contextlib.suppress(SyntaxError):

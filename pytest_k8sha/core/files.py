@@ -31,7 +31,7 @@ def replacing(path: Path, *, mode: int = 0o600) -> Iterator[Path]:
             part.replace(path)
         except BaseException as error:
             part.unlink(missing_ok=True)
-            # The error of a write has none.
+            # The error of a write has no file name.
             if isinstance(error, OSError) and error.errno and not error.filename:
                 error.filename = str(path)
             raise

@@ -9,7 +9,9 @@ from contextlib import contextmanager
 
 @contextmanager
 def paused() -> Iterator[None]:
-    """Only the thread that has switched the collector off switches it on again."""
+    """Disables the garbage collector during the block. Only the thread that has disabled it enables
+    it again.
+    """
     if not gc.isenabled():
         yield
         return

@@ -66,15 +66,15 @@ def ask(
     default_port = 443 if secure else 80
     connection = http.client.HTTPConnection(host, parts.port or default_port)
     connection.default_port = default_port
-    link = _connected(host, connection.port, deadline)
+    sock = _connected(host, connection.port, deadline)
     try:
         if secure:
             context = trust_store.client_context()
             context.set_alpn_protocols(["http/1.1"])
-            link.settimeout(_left(deadline))
-            link = context.wrap_socket(link, server_hostname=host)
+            sock.settimeout(_left(deadline))
+            sock = context.wrap_socket(sock, server_hostname=host)
 
-        deadline_socket: Any = _DeadlineSocket(link, deadline)
+        deadline_socket: Any = _DeadlineSocket(sock, deadline)
         connection.sock = deadline_socket
         path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
         connection.request(method, path, body, dict(headers or {}))
@@ -85,7 +85,7 @@ def ask(
             response.read(),
         )
     finally:
-        link.close()
+        sock.close()
 
 
 def _left(deadline: clock.Deadline) -> float:
@@ -101,16 +101,16 @@ def _connected(host: str, port: int, deadline: clock.Deadline) -> socket.socket:
     for family, kind, protocol, _, address in socket.getaddrinfo(
         host, port, type=socket.SOCK_STREAM
     ):
-        link = socket.socket(family, kind, protocol)
+        sock = socket.socket(family, kind, protocol)
         try:
-            link.settimeout(_left(deadline))
-            link.connect(address)
-            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.settimeout(_left(deadline))
+            sock.connect(address)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except OSError as error:
-            link.close()
+            sock.close()
             problem = error
         else:
-            return link
+            return sock
 
     raise problem
 

@@ -44,6 +44,7 @@ Seconds = Annotated[
 ]
 
 
+# 2024-01-31, 2024/1/31 or 2024年1月31日. A time after it is ignored.
 _DATE = re.compile(r"(\d{4})[-/.年](\d{1,2})[-/.月](\d{1,2})日?(?:[t ].*)?", re.ASCII)
 
 
@@ -55,8 +56,11 @@ def plain_text(value: Any) -> Any:
 
 
 def parse_date(value: Any) -> Any:
-    """Raises ValueError for an ambiguous date such as ``01/02/2024``, and for a number, which pydantic would read as a
-    Unix time."""
+    """Parses a date that begins with the year.
+
+    Raises ValueError for an ambiguous date such as ``01/02/2024``, and for a number, which pydantic
+    would read as a Unix time.
+    """
     if not isinstance(value, str | int | float):
         return value
 

@@ -21,7 +21,7 @@ def function(*, die_with_parent: bool, hostname: str | None) -> Callable[[], Non
     if not sys.platform.startswith("linux") or not (die_with_parent or hostname):
         return None
 
-    # loaded before the fork: nothing may be imported after it.
+    # Load libc before the fork: nothing may be imported after it.
     libc = ctypes.CDLL(None, use_errno=True)
     name = hostname.encode() if hostname else b""
 

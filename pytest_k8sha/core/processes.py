@@ -190,6 +190,7 @@ class Watchdog:
         self.pipe = self._shell.stdin if self._shell else None
 
     def watch(self, pid: int) -> ProcessId:
+        """Tells the watchdog which program to kill, and returns that program's identity."""
         program = ProcessId.of(pid) or ProcessId(pid, 0.0)
         if self.pipe:
             with contextlib.suppress(OSError):
@@ -197,6 +198,7 @@ class Watchdog:
         return program
 
     def close(self) -> None:
+        """Ends the watchdog, and leaves the program alone."""
         if self._shell:
             with self._shell:
                 self._shell.kill()
@@ -338,14 +340,19 @@ def run(
     die_with_parent: bool = False,
     watch: Callable[[str], object] | None = None,
 ) -> Completed:
-    """Runs a program to completion and returns its output as text. ``timeout`` is in seconds. With ``whole`` it runs in
-    its own session, and its process group is killed on a timeout or an interruption. A program started during teardown
-    also gets its own session, so that a closed terminal or a second Ctrl-C does not reach it. With ``terminal`` it
-    reads this process's standard input. It always has a `Watchdog`; with ``whole`` and ``die_with_parent``, Linux
-    kills it without that delay. ``watch`` is called every second with the program's standard error so far.
+    """Runs a program to completion and returns its output as text. The program always has a
+    `Watchdog`.
 
-    Raises `ProgramFailed` when it does not end in time or, with ``check``, when its exit code is not 0, and
-    `ProgramUnavailable` when there is no such program.
+    * ``timeout`` is in seconds.
+    * With ``whole`` it runs in its own session, and its process group is killed on a timeout or an
+      interruption. A program started during teardown also gets its own session, so that a closed
+      terminal or a second Ctrl-C does not reach it.
+    * With ``terminal`` it reads this process's standard input.
+    * With ``whole`` and ``die_with_parent``, Linux kills it without waiting for the watchdog.
+    * ``watch`` is called every second with the program's standard error so far.
+
+    Raises `ProgramFailed` when it does not end in time or, with ``check``, when its exit code is
+    not 0, and `ProgramUnavailable` when there is no such program.
     """
     whole = whole or signals.held()
     arguments = [str(argument) for argument in argv]
@@ -401,6 +408,7 @@ def _outputs(
     timeout: float,
     watch: Callable[[str], object] | None,
 ) -> tuple[bytes, bytes]:
+    """Waits for the program, and returns its standard output and error. Raises ``TimeoutExpired``."""
     deadline = clock.Deadline(timeout)
     while watch and deadline.left > _WATCH_EVERY:
         try:
@@ -450,13 +458,17 @@ def interactive(
             watchdog.watch(popen.pid)
             return _forward_signals(popen.send_signal, popen.wait)
 
-        program = watchdog.watch(pid := fork.start(main, stdout=stdout or 1, close=watchdog.pipe))
+        pid = fork.start(main, stdout=stdout or 1, close=watchdog.pipe)
+        program = watchdog.watch(pid)
         return _forward_signals(
             program.signal, lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
         )
 
 
 def _forward_signals(send: Callable[[int], object], wait: Callable[[], int]) -> tuple[int, bool]:
+    """Passes signals to ``send`` during ``wait``. Returns the exit code, and whether a signal
+    arrived.
+    """
     interrupted = False
 
     def forward(number: int, _: object) -> None:

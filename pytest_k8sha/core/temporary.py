@@ -23,6 +23,7 @@ _LOCK_PREFIX = "temporary-"
 
 
 def name() -> str:
+    """Returns a random name that `registered` accepts."""
     return f"k8sha-{secrets.token_hex(6)}"
 
 
@@ -92,6 +93,7 @@ def remove_abandoned(state: Path, *, dry_run: bool = False) -> tuple[list[str], 
 
 
 def _registered_path(content: bytes) -> Path | None:
+    """Returns the path in a lock file, if it exists and its name shows that k8sha created it."""
     try:
         path = Path(json.loads(content))
     except (ValueError, TypeError):

@@ -18,6 +18,7 @@ from pytest_k8sha.core.processes import ProcessId
 
 
 def kill(program: ProcessId) -> None:
+    """Kills a program, and the processes of its session that descend from it."""
     if ProcessId.of(program.pid) not in {program, None}:
         return  # another process has its id now
 
@@ -35,7 +36,10 @@ def kill(program: ProcessId) -> None:
 
 
 def _stop(process: psutil.Process, session: int, stopped: list[psutil.Process]) -> None:
-    """Stops each process before it lists the children, so that no new one is missed."""
+    """Suspends a process and its descendants in this session, and adds them to ``stopped``.
+
+    Each is suspended before its children are listed, so that no new one is missed.
+    """
     with suppress(psutil.Error, OSError):
         if process.pid and os.getsid(process.pid) == session and process not in stopped:
             process.suspend()

@@ -89,6 +89,7 @@ class Backups:
         self._snapshots: dict[str, _Backup] = {}
 
     def snapshot(self, step: Step, snapshot: Snapshot) -> StepOutcome:
+        """Takes a backup, and keeps it under its name for a later restore step."""
         cluster = self._context.environment.cluster(step.cluster)
         start = self._context.recorder.wall()
         datastore = None if snapshot.of == "manifests" else _datastore(snapshot.of)
@@ -106,6 +107,10 @@ class Backups:
         return replace(outcome, details=backup.details)
 
     def restore(self, step: Step, source: Restore) -> StepOutcome:
+        """Restores a backup. The recovery from the restore is measured like that from a fault.
+
+        Without a ledger, the age of the backup counts as the data loss.
+        """
         context = self._context
         cluster = context.environment.cluster(step.cluster)
         backup = self._read(cluster, source)
@@ -134,6 +139,7 @@ class Backups:
         return replace(outcome, details=backup.details | outcome.details)
 
     def _read(self, cluster: Cluster, source: Restore) -> _Backup:
+        """Returns the backup that a restore step names: a file, or the result of an earlier step."""
         folder = self._context.drill.path.parent
         if source.etcd:
             datastore = _datastore("etcd")
@@ -144,7 +150,7 @@ class Backups:
             if not backup.about:
                 return _Backup(backup)
             about = manifests.About.model_validate(backup.about)
-            # In whole seconds.
+            # The backup's times are in whole seconds, so it may have ended up to a second later.
             return _Backup(backup, (about.started, about.completed + timedelta(seconds=1)))
         if source.snapshot not in self._snapshots:
             raise Inconclusive("this run has not taken the snapshot", value=source.snapshot)
@@ -152,15 +158,15 @@ class Backups:
         return self._snapshots[source.snapshot]
 
     def _age(self, backup: _Backup, fault: Fault) -> tuple[Interval, str]:
+        """Returns the bounds of the backup's age at the fault in seconds, and how they were found."""
         if backup.period is None:
             return UNKNOWN, "the backup does not say when it was taken"
 
-        start, end = (
-            self._context.recorder.wall(moment)
-            for moment in (fault.start, fault.end or fault.start)
-        )
+        backup_start, backup_end = backup.period
+        fault_start = self._context.recorder.wall(fault.start)
+        fault_end = self._context.recorder.wall(fault.end or fault.start)
         age = Interval(
-            (start - backup.period[1]).total_seconds(), (end - backup.period[0]).total_seconds()
+            (fault_start - backup_end).total_seconds(), (fault_end - backup_start).total_seconds()
         )
         if age.hi < 0:
             return UNKNOWN, "the backup was taken after the fault"

@@ -54,6 +54,7 @@ class Checkpoint(BaseModel):
 
     @classmethod
     def of(cls, file: Path) -> Checkpoint | None:
+        """Returns the checkpoint of a running or killed run of this drill file, if there is one."""
         return next((checkpoint for checkpoint in cls.all() if checkpoint.file == file), None)
 
     @property
@@ -66,6 +67,7 @@ class Checkpoint(BaseModel):
         return self.folder / "drill.yaml"
 
     def save(self, source: bytes | None = None) -> None:
+        """Writes the checkpoint to disk, and ``source`` as the copy of the drill file."""
         try:
             self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if source is not None:
@@ -81,10 +83,12 @@ class Checkpoint(BaseModel):
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def ask(self, question: Question) -> None:
+        """Stores a question for `k8sha drill answer`, and removes any earlier answer to it."""
         self.withdraw(question)
         files.write(self.folder / f"{question.step}.question", question.model_dump_json())
 
     def withdraw(self, question: Question) -> None:
+        """Removes a question and its answer."""
         for suffix in ("question", "answer"):
             (self.folder / f"{question.step}.{suffix}").unlink(missing_ok=True)
 

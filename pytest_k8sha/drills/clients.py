@@ -56,6 +56,7 @@ class ReadinessPoller(Poller):
         self.samples: list[Sample] = []
 
     def look(self) -> float:
+        """Records one sample, and returns the seconds until the next."""
         sent = clock.now()
         outcome = Outcome.MISSED
         instance = ""
@@ -73,7 +74,8 @@ class ReadinessPoller(Poller):
         return max(0.0, sent + 1 / self._probe.rate - clock.now())
 
     def _is_ready(self, cluster: Cluster) -> bool:
-        (kind, name), timeout = self._probe.ready.split("/"), self._probe.timeout
+        kind, name = self._probe.ready.split("/")
+        timeout = self._probe.timeout
         namespace = f"v1/namespaces/{self._probe.namespace or 'default'}"
         try:
             workload = cluster.client.request(
@@ -84,6 +86,7 @@ class ReadinessPoller(Poller):
                 return False
             raise
 
+        # The query has only matchLabels. The whole selector is applied to the result.
         labels = workload["selector"].get("matchLabels") or {}
         query = {"labelSelector": ",".join(f"{key}={value}" for key, value in labels.items())}
         pods = cluster.client.request(
@@ -104,6 +107,7 @@ class ReadinessPoller(Poller):
 
 
 def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -> Source:
+    """Starts the drill's probe, which runs until ``stack`` is closed."""
     if probe.ready:
         poller = stack.enter_context(ReadinessPoller(probe, environment))
         return Source(
@@ -155,6 +159,7 @@ class Writes:
 
 
 def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
+    """Starts the drill's writes, which continue until ``stack`` is closed."""
     name, store = _store(options, environment, stack)
     ledger = Ledger.open(environment.folder.private / f"{nonce('ledger')}.jsonl")
     threads = (
@@ -167,6 +172,9 @@ def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStac
 
 
 def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> tuple[str, Writer]:
+    """Opens the store that the ledger writes to. Returns its description for the report, and the
+    store.
+    """
     if options.api:
         cluster = environment.cluster(options.cluster)
         namespace = cluster.create_namespace("k8sha-drill")

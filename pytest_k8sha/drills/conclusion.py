@@ -33,9 +33,12 @@ def record_measurements(context: Context, *, complete: bool) -> None:
     has_alarm = any(step.event == "alarm" for _, step in context.drill.planned_steps())
     for fault, recovery in monitor.recoveries():
         failure = monitor.first_failure(fault.start)
-        if failure is None or failure > fault.start + recovery.hi + max(
-            source.timeout for source in monitor.sources
-        ):
+        if failure is None:
+            continue
+
+        # A request that was sent during the outage fails at most one timeout after its end.
+        longest_timeout = max(source.timeout for source in monitor.sources)
+        if failure > fault.start + recovery.hi + longest_timeout:
             continue
 
         if not has_alarm:
@@ -74,6 +77,7 @@ def record_measurements(context: Context, *, complete: bool) -> None:
 
 
 def _sample_lines(context: Context) -> Iterator[str]:
+    """Yields a line of JSON for each request of the probe and the ledger."""
     names = [name for name in ("probe", "ledger") if getattr(context.drill.spec, name)]
     for name, source in zip(names, context.monitor.sources, strict=False):
         for sample in source.samples():
@@ -88,6 +92,7 @@ def _sample_lines(context: Context) -> Iterator[str]:
 
 
 def describe(objective: Objective) -> str:
+    """Returns one line with an objective's limit, its measured value and the method."""
     name = objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name
     measured = (
         f"measured {objective.measured} {objective.unit}" if objective.measured else "no value"

@@ -79,7 +79,8 @@ class DatabaseSearch:
                     cause = no_primary(database, {**statuses, **errors})
                 else:
                     cause = None if database.primaries() else no_primary(database, {})
-                result.causes += [cause] if cause else []
+                if cause:
+                    result.causes.append(cause)
                 result.searched.append(str(database))
         except K8shaError as error:
             result.unread.append(f"databases: {error.problem}")

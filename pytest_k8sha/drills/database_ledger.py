@@ -86,6 +86,7 @@ class LeaderStore:
         return self._members.copy()
 
     def write(self, seq: int, payload: bytes) -> Outcome:
+        """Offers a write to each member in turn, until one does not refuse it."""
         for member, connection in self._connections.copy():
             outcome = (
                 connection.write(seq, payload)
@@ -106,6 +107,9 @@ class LeaderStore:
         return Outcome.FAIL
 
     def _may_write(self, member: str, connection: Connection) -> bool:
+        """Whether a write may be sent to this member. Asks for its role if necessary, and remembers
+        it.
+        """
         if not isinstance(connection, TableConnection) or (
             member == self._primary and not self._has_writable_replica
         ):

@@ -133,6 +133,7 @@ class _Search:
                 yield cause.model_copy(update=label)
 
     def _cluster_causes(self, cluster: Cluster) -> list[Cause]:
+        """Returns why the control plane is down, or else the causes in databases and workloads."""
         reader = Reader(cluster, clock.Deadline(BUDGET), self.masks)
         self.searched.append(f"the control plane of {cluster.name}")
         stopped = {
@@ -228,6 +229,7 @@ class _Search:
             return []
 
         self.searched.append(f"the Pending pods of {reader.cluster.name}")
+        # In the format of creationTimestamp, so that the two can be compared as strings.
         started = f"{self._context.recorder.result.started:%Y-%m-%dT%H:%M:%SZ}"
         recent = [
             pod for pod in pending["items"] if pod["metadata"]["creationTimestamp"] >= started

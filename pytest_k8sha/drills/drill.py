@@ -83,6 +83,7 @@ class Drill:
         return min(self.impact, Impact.parse(order.ceiling or default))
 
     def planned_step(self, location: Location, step: Step) -> drill_record.Step:
+        """Returns the entry of a step for the record, without a result."""
         return drill_record.Step(
             id=step_id(location),
             name=step.name,
@@ -105,6 +106,7 @@ class Drill:
         ]
 
     def plan(self) -> drill_record.Plan:
+        """Returns the first entry of the record: what the drill is going to do and to measure."""
         spec = self.spec
         copied = {
             "scenario",
@@ -140,6 +142,7 @@ class Drill:
         )
 
     def planned_objective(self, name: str) -> drill_record.Objective:
+        """Returns the entry of an objective for the record, without a measurement."""
         clause = self.objectives[name]
         limit = round(clause.limit * 100, 9) if clause.unit == "%" else clause.limit
         return drill_record.Objective(
@@ -175,6 +178,7 @@ class Drill:
                 return least + step.timeout
             return max(least, step.target or 0.0)
 
+        # A location of two parts is a top-level step, whose time includes its nested steps.
         return sum(
             seconds(location, step) for location, step in self.planned_steps() if len(location) == 2
         )

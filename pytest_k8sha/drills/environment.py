@@ -54,6 +54,7 @@ class Environment:
         self._holders: Counter[str] = Counter()
 
     def cluster(self, name: str) -> Cluster:
+        """Returns the named cluster, or the drill's only one if ``name`` is empty."""
         return self.clusters[self.drill.cluster_name(name)]
 
     def databases(self, cluster: str, namespace: str) -> list[Database]:
@@ -78,11 +79,13 @@ class Environment:
         return FleetSpec(clusters=orders, failover=self.failover_plan)
 
     def provision(self) -> None:
+        """Creates or attaches to the drill's clusters, and connects to them."""
         if self.drill.clusters:
             self._provisioner.provide(self.folder, self.fleet_spec())
             self.connect()
 
     def connect(self) -> None:
+        """Opens the clusters of the run folder. Raises `EnvironmentFailure` if one is broken."""
         fleet = Fleet.open(self.folder, self._registry)
         if fleet.broken:
             raise EnvironmentFailure(
@@ -127,13 +130,14 @@ class Environment:
 
     @cached_property
     def failover(self) -> DrillEnvironment:
+        """The failover plan with its mechanism and clusters, opened on first use."""
         from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
         if self.failover_plan is None:
             raise EnvironmentFailure("the example service is not running")
 
         clusters = self.clusters
-        # It exits with this process, so there is nothing to undo.
+        # The example service exits with this process, so there is nothing to undo.
         if self.drill.spec.failover == "example":
             clusters = {name: copy.copy(cluster) for name, cluster in clusters.items()}
             for cluster in clusters.values():

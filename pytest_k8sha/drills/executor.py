@@ -55,7 +55,9 @@ class Executor:
                 checkpoint.save()
 
     def observe_standby(self) -> None:
-        """The drill continues whatever the result, so that it still measures the failover."""
+        """Records the standby's class. The drill continues whatever the result, so that it still
+        measures the failover.
+        """
         entry = self._context.drill.standby_step
         if entry:
             self._record(entry, partial(standby.observe, self._context))
@@ -63,7 +65,7 @@ class Executor:
     def _record(
         self, entry: RecordedStep, action: Callable[[], StepOutcome]
     ) -> tuple[StepOutcome, float]:
-        """Returns the outcome of the action, and its duration."""
+        """Runs an action, and records its start and its end. Returns its outcome and its duration."""
         recorder = self._context.recorder
         timer = clock.Deadline(0)
         entry = entry.model_copy(update={"started": recorder.wall()})
@@ -93,6 +95,7 @@ class Executor:
         return outcome, duration
 
     def _step(self, location: Location, step: Step) -> bool:
+        """Runs and records one step. Returns whether the drill may continue."""
         context = self._context
         recorder = self._context.recorder
         entry = context.drill.planned_step(location, step)
@@ -109,6 +112,7 @@ class Executor:
             # A restore or switch follows its decision, so the event is at its start. Otherwise it is at the end.
             at = started if step.restore or step.switch else None
             recorder.event(step.event or "alarm", step.name, step=entry.id, at=at)
+        # A notification that was not delivered does not stop the drill.
         if outcome.verdict is Verdict.PASSED or (step.notify and not context.abort_reason):
             return True
 
@@ -118,6 +122,7 @@ class Executor:
     def _perform(self, location: Location, step: Step) -> StepOutcome:
         context = self._context
         context.check()
+        # Saved before the step starts, so that a drill that is killed during it is rolled back too.
         if step.rollback:
             with self._lock:
                 context.checkpoint.rollbacks.append(step_id(location))

@@ -24,8 +24,11 @@ PROVE_WITHIN = 60.0
 
 
 class ExperimentStep:
-    """Keeps the fault active until the service has recovered despite it. Otherwise the drill would measure its own
-    cleanup as the recovery."""
+    """Runs an experiment step.
+
+    The fault stays active until the service has recovered despite it. Otherwise the drill would
+    measure its own cleanup as the recovery.
+    """
 
     def __init__(self, context: Context, step: Step, location: Location) -> None:
         self._context = context
@@ -37,7 +40,9 @@ class ExperimentStep:
         self._recovered = False
 
     def run(self, during: Callable[[], bool]) -> StepOutcome:
-        """``during`` runs the nested steps, and returns whether they passed."""
+        """Injects the fault, and removes it. ``during`` runs the nested steps, and returns whether
+        they passed.
+        """
         try:
             return self._run(during)
         except Blocked as error:
@@ -85,10 +90,14 @@ class ExperimentStep:
         )
 
     def _check(self) -> Observation:
+        """The experiment's abort condition. It never holds, but raises `Aborted` when the drill
+        must stop.
+        """
         self._context.check()
         return Observation(holds=False, seen="the drill is still running")
 
     def _await_recovery(self, since: float) -> None:
+        """Waits for the service while the fault is active, if the drill has an RTO or an RPO."""
         context = self._context
         deadline = clock.Deadline(self._step.timeout)
         if not context.drill.objectives.keys() & {"rto", "rpo"}:
@@ -108,6 +117,9 @@ class ExperimentStep:
             context.recorder.event("data complete", comparison, step=step_id(self._location))
 
     def _on_phase(self, phase: Phase) -> None:
+        """Copies the experiment's progress to the monitor and the timeline. Called when a phase
+        starts and when it ends.
+        """
         context = self._context
         experiment = self._experiment
         now = clock.now()
@@ -125,7 +137,8 @@ class ExperimentStep:
                 "deviation", f"the fault was not proved: {phase.said}", step=identifier
             )
 
-        match phase.name, phase.ended is not None:
+        has_ended = phase.ended is not None
+        match phase.name, has_ended:
             case "inject", False:
                 self._fault.start, context.fault = now, self._fault
                 context.monitor.faults.append(self._fault)
@@ -150,7 +163,7 @@ class ExperimentStep:
 def external_fault(
     context: Context, step: Step, location: Location, action: Callable[[], StepOutcome]
 ) -> StepOutcome:
-    """A step with ``event: fault``. Only a failed request proves that it had an effect."""
+    """Runs a step with ``event: fault``. Only a failed request proves that it had an effect."""
     fault = context.fault = Fault(step.name, clock.now())
     context.monitor.faults.append(fault)
     context.recorder.event("fault", step.name, step=step_id(location), at=fault.start)

@@ -79,7 +79,9 @@ def load(
 
 
 def _override(drill: Drill, overrides: Mapping[str, fleet_spec.ClusterOrder]) -> None:
-    """Keeps the manifests that the file applies to a cluster, unless the override has its own."""
+    """Replaces clusters of the drill. Each keeps the file's ``apply``, ``tenants`` and ``restore``,
+    unless the override has its own.
+    """
     for name, order in overrides.items():
         if name not in drill.clusters:
             raise UsageError(
@@ -100,13 +102,14 @@ def _valid_part(data: dict[str, Any]) -> DrillSpec:
         except ValidationError as error:
             location = error.errors()[0]["loc"]
 
-        ends = [
+        # Replace the innermost step that contains the error. Outside steps, drop the top-level key.
+        step_path_lengths = [
             i + 1
             for i, part in enumerate(location)
             if i and isinstance(part, int) and location[i - 1] in STEP_LISTS
         ]
-        if ends:
-            *parents, index = location[: ends[-1]]
+        if step_path_lengths:
+            *parents, index = location[: step_path_lengths[-1]]
             steps: Any = reduce(getitem, parents, data)  # type: ignore[arg-type]
             steps[index] = dict(_STEP)
         else:

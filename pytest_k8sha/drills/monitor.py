@@ -115,8 +115,11 @@ class Monitor:
         return ""
 
     def recoveries(self) -> list[tuple[Fault, Interval]]:
-        """Returns each fault with the recovery time of the slowest source. A fault during an outage does not restart
-        the clock: its failures count towards the earlier fault."""
+        """Returns each fault with the recovery time of the slowest source.
+
+        A fault during an outage does not restart the clock: its failures count towards the earlier
+        fault.
+        """
         series = [source.samples() for source in self.sources]
         if not series:
             return []
@@ -212,12 +215,14 @@ class Monitor:
         outage = Outage(sorted(source.samples()), self.faults)
         (judgement,) = outage.judgements(Objective((clause,)))
 
+        # From a fraction to a percentage.
         value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
         method = "; ".join(filter(None, (source.name, judgement.reason)))
         return ObjectiveResult(value, judgement.verdict, method)
 
 
 def _failed(sample: Sample) -> bool:
+    """Whether the service failed a request. A missed request says nothing about the service."""
     return sample.outcome not in {Outcome.OK, Outcome.MISSED}
 
 

@@ -47,7 +47,8 @@ class Recorder:
         self._redactor = Redactor()
         self._secrets = set[str]()
         self._lock = threading.RLock()
-        self._origin = clock.wall(), clock.now()
+        self._start_date = clock.wall()
+        self._start_time = clock.now()
         # A loss of power can cut the last line short, and such a file cannot be continued.
         name = (
             f"{nonce('record')}.jsonl"
@@ -68,6 +69,7 @@ class Recorder:
         return self._redactor
 
     def append(self, kind: str, data: dict[str, Any]) -> None:
+        """Appends a line to the record, unless an earlier write has failed."""
         with self._lock:
             try:
                 if not self.failure:
@@ -77,6 +79,7 @@ class Recorder:
                 self.failure = str(error)
 
     def write(self, entry: Entry) -> None:
+        """Adds an entry to the result in memory and to the record."""
         with self._lock:
             self.result.add(entry, clock.wall())
             self.append(entry.line_kind, drill_record.line_data(self.result.id, entry))
@@ -96,20 +99,22 @@ class Recorder:
 
     def wall(self, at: float | None = None) -> datetime:
         """Converts a monotonic time to a date, so that changes to the system clock do not reorder the timeline."""
-        return self._origin[0] + timedelta(
-            seconds=(clock.now() if at is None else at) - self._origin[1]
-        )
+        moment = clock.now() if at is None else at
+        return self._start_date + timedelta(seconds=moment - self._start_time)
 
     def say(self, text: str) -> None:
+        """Shows a line of progress, with secrets redacted."""
         self._progress(self.redactor.text(text))
 
     def attach(self, name: str, content: str | bytes) -> None:
+        """Writes a file next to the record."""
         try:
             files.write(self.out / name, content)
         except OSError as error:
             self.failure = self.failure or f"{self.out / name} cannot be written: {error.strerror}"
 
     def end(self, end: End) -> None:
+        """Records the drill's result, with the digest of each attached file."""
         files = {
             name: (self.out / name).read_bytes()
             for name in ATTACHMENTS
@@ -127,9 +132,9 @@ class Recorder:
         self.write(end.model_copy(update={"attachments": attachments}))
 
     def close(self) -> None:
-        """Raises `EnvironmentFailure` when the record is incomplete."""
+        """Closes the record. Raises `EnvironmentFailure` when it is incomplete."""
         status = int(self.result.verdict is not Verdict.PASSED)
-        duration = round(clock.now() - self._origin[1], 3)
+        duration = round(clock.now() - self._start_time, 3)
         self.append("run.end", {"exitstatus": status, "duration": duration})
         self._record.close()
         if self.failure:

@@ -42,7 +42,10 @@ def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -
             outcome.remains += [
                 f"the rollback of step {step}: the record is gone" for step in checkpoint.rollbacks
             ]
-            publish(checkpoint, None, progress) if result else checkpoint.delete()
+            if result:
+                publish(checkpoint, None, progress)
+            else:
+                checkpoint.delete()
             return outcome
 
         recorder = Recorder(result, checkpoint.out, Run(nonce("recover"), "", 0), progress)
@@ -89,7 +92,7 @@ def _roll_back(checkpoint: Checkpoint, recorder: Recorder) -> list[str]:
             drill, RunFolder.join(checkpoint.run, nonce("recover")), recorder.say
         )
         try:
-            # first, since a fault may have stopped the API that a rollback needs.
+            # Undo the faults first, since one may have stopped the API that a rollback needs.
             environment.sweep()
             if drill.clusters:
                 environment.connect()
@@ -103,8 +106,11 @@ def _roll_back(checkpoint: Checkpoint, recorder: Recorder) -> list[str]:
 
 
 def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | None:
-    """With ``resume``, returns the killed run of this file after its rollback. Raises `UsageError` if the drill cannot
-    start."""
+    """Checks that no other run of this drill file is in the way. Raises `UsageError` if the drill
+    cannot start.
+
+    With ``resume``, rolls back the killed run and returns its checkpoint.
+    """
     checkpoint = Checkpoint.of(drill.path)
     if checkpoint is None:
         if resume:

@@ -45,7 +45,11 @@ class Runner:
         self._diagnosis: drill_record.Diagnosis | None = None
 
     def run(self, *, resume: bool = False) -> drill_record.DrillResult:
-        """Raises `UsageError` when the drill cannot start, `EnvironmentFailure` when its record cannot be written."""
+        """Runs the drill, and returns its result. With ``resume``, continues a run that was killed.
+
+        Raises `UsageError` when the drill cannot start, `EnvironmentFailure` when its record cannot
+        be written.
+        """
         with ExitStack() as stack:
             with suppress(ValueError):  # only the main thread gets signals
                 stack.enter_context(Interruption(stopped=self.interrupted))
@@ -68,6 +72,9 @@ class Runner:
             self._progress(text)
 
     def _open(self, killed: Checkpoint | None) -> tuple[Context, Executor]:
+        """Creates the run folder, the checkpoint and the record. A ``killed`` run keeps its id and
+        record.
+        """
         drill = self.drill
         folder = RunFolder.create(Settings.from_environment())
         drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
@@ -120,6 +127,9 @@ class Runner:
         return self.context, Executor(self.context, done)
 
     def _execute(self, context: Context, executor: Executor) -> None:
+        """Provides the clusters, then runs the setup, the steady state, the steps and the steady
+        state again.
+        """
         spec = self.drill.spec
         environment = context.environment
         context.check()
@@ -141,6 +151,9 @@ class Runner:
             executor.sequence(("after",), spec.steady_state)
 
     def _measure(self, context: Context, executor: Executor) -> bool:
+        """Runs ``steps`` while the probe and the ledger measure. Returns whether all of them
+        passed.
+        """
         spec = self.drill.spec
         monitor = context.monitor
         complete = False
@@ -175,6 +188,7 @@ class Runner:
         return complete
 
     def _await_recovery(self, context: Context) -> None:
+        """Waits for the service after the last step, and then reads the ledger's writes back."""
         monitor = context.monitor
         rto = self.drill.objectives.get("rto")
         # From now, and not from the last fault: a probe that has died since must not pass.
@@ -191,6 +205,9 @@ class Runner:
                 context.recorder.event("data complete", comparison)
 
     def _finish(self, context: Context, executor: Executor) -> drill_record.DrillResult:
+        """Rolls back a drill that did not pass, tears it down, closes its record and sends the
+        verdict.
+        """
         recorder = context.recorder
         reason = context.abort_reason or (
             (str(self.error) or type(self.error).__name__) if self.error else ""
@@ -207,11 +224,9 @@ class Runner:
             self._teardown(context, reason or context.stop_reason)
 
         end = conclusion.conclude(recorder.result, status, reason, context.leftovers)
-        recorder.end(
-            end
-            if end.verdict is Verdict.PASSED
-            else end.model_copy(update={"diagnosis": self._diagnosis})
-        )
+        if end.verdict is not Verdict.PASSED:
+            end = end.model_copy(update={"diagnosis": self._diagnosis})
+        recorder.end(end)
         recorder.close()
         result = recovery.publish(context.checkpoint, self.drill, recorder.say)
         lines = [result.end.reason, *map(conclusion.describe, result.objectives.values())]

@@ -38,6 +38,7 @@ KINDS = (
 )
 STEP_LISTS = ("setup", "steady_state", "steps", "parallel", "during", "rollback")
 
+# The path of a step in the file, such as ("steps", 0, "rollback", 1).
 Location = tuple[str | int, ...]
 
 
@@ -222,6 +223,7 @@ class Workflow(_Part):
 
     @property
     def parameter_names(self) -> list[str]:
+        """The parameters that the drill passes, including the one for the webhook."""
         return [*self.parameters, *filter(None, [self.webhook])]
 
 
@@ -315,6 +317,7 @@ class Step(_Part):
 
     @property
     def kinds(self) -> list[str]:
+        """The actions that the step sets. A valid step has exactly one."""
         return [kind for kind in (*KINDS, "parallel") if getattr(self, kind) is not None]
 
     @property

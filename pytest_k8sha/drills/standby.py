@@ -22,14 +22,16 @@ _REQUEST_TIMEOUT = 5.0
 
 @dataclass(frozen=True)
 class Observation:
-    """``classes`` are those that agree with the ``evidence``, the lowest first."""
+    """What is known about a standby. ``classes`` are those that agree with the ``evidence``, the
+    lowest first.
+    """
 
     classes: tuple[str, ...]
     evidence: str
 
 
 def observe(context: Context) -> StepOutcome:
-    """Reads the standby before any fault."""
+    """Finds the standby's class before any fault, and compares it with the BIA."""
     drill = context.drill
     environment = context.environment
     standby = drill.spec.standby
@@ -96,8 +98,11 @@ def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observa
 
 
 def _by_request(member: Member) -> Observation:
-    """A response shows that the service runs, but not its capacity. A running standby may refuse requests until it is
-    promoted, so a failure shows nothing."""
+    """Derives the possible classes of a standby from one request to its URL.
+
+    A response shows that the service runs, but not its capacity. A running standby may refuse
+    requests until it is promoted, so a failure shows nothing.
+    """
     url = member.health or member.url
     if not url:
         return Observation(CLASSES, "the failover plan has no URL for it")
@@ -118,7 +123,10 @@ def _by_request(member: Member) -> Observation:
 
 
 def judge(name: str, observation: Observation, declared: str) -> StepOutcome:
-    """``declared`` is the class in the BIA, or empty."""
+    """Compares the observed class with ``declared``, which is the class in the BIA, or empty.
+
+    The step passes if every possible class is at least the declared one, and fails if none is.
+    """
     observed = "unknown" if observation.classes == CLASSES else " or ".join(observation.classes)
     summary = f"the standby class of {name} is {observed} ({observation.evidence})"
     details = {"standby": name, "observed": observed, "declared": declared}

@@ -28,8 +28,12 @@ STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
 
 @dataclass
 class StepValidation:
-    """Validates the steps of ``drill``, and loads their files. ``invalid`` holds the top-level keys with errors. Rules
-    that depend on them are skipped."""
+    """Validates the steps of ``drill``, and loads their files.
+
+    A rule raises `UsageError`, which `_at` reports at a location in the file, so that one run finds
+    all errors. A location is a path such as ``("steps", 0, "rollback", 1)``. ``invalid`` holds the
+    top-level keys with errors. Rules that depend on them are skipped.
+    """
 
     drill: Drill
     report: Callable[[Location, str], None]
@@ -42,6 +46,9 @@ class StepValidation:
 
     @contextmanager
     def _at(self, *location: str | int) -> Iterator[None]:
+        """Reports an error of the block at this location in the file, and continues after the
+        block.
+        """
         try:
             yield
         except K8shaError as error:
@@ -53,6 +60,7 @@ class StepValidation:
                 self.invalid.add(location[0])
 
     def _file(self, path: Path | str) -> Path:
+        """Resolves a path from the drill file. Raises `UsageError` if it does not exist."""
         resolved = self.drill.path.parent / path
         if not resolved.exists():
             remedy = "paths are relative to the folder of the drill file"
@@ -91,12 +99,16 @@ class StepValidation:
             )
 
     def _need_provider(self, cluster: str, action: str) -> None:
+        """Raises `UsageError` if k8sha reaches the cluster only through a kubeconfig context."""
         order = self.drill.clusters.get(self.drill.cluster_name(cluster))
         if order and order.provider == "context":
             problem = f"{action} needs a cluster that k8sha created"
             raise UsageError(problem, remedy="run your own tool in a command step")
 
     def _members(self) -> list[str]:
+        """Returns the members of the failover plan. Raises `UsageError` unless each may be
+        disrupted.
+        """
         if not (self.drill.failover or self.drill.spec.failover):
             raise UsageError("this needs a failover plan", remedy="add `failover: FILE`")
 
@@ -106,12 +118,14 @@ class StepValidation:
         return members
 
     def _need_requests(self) -> None:
+        """Raises `UsageError` unless a probe or a ledger measures the service."""
         if not (
             self.drill.spec.probe or self.drill.spec.ledger or self.invalid & {"probe", "ledger"}
         ):
             raise UsageError("nothing measures the service", remedy="add `probe` or `ledger`")
 
     def _step(self, location: Location, step: Step) -> None:
+        """Validates one step: its place in the file, its cluster, its own fields and its impact."""
         if step.during and not step.experiment:
             self.report((*location, "during"), "only an experiment step can have `during`")
         if step.rollback and ("rollback" in location or location[0] == "steady_state"):
@@ -140,12 +154,12 @@ class StepValidation:
                         "a fault is above the drill's impact", remedy="impact: disrupt"
                     )
 
-        before = len(self.problems)
+        earlier_problems = len(self.problems)
         if step.cluster or step.needs_cluster:
             with self._at(*location, "cluster"):
                 self._allow(step.cluster, Impact.OBSERVE)
 
-        has_cluster = len(self.problems) == before
+        has_cluster = len(self.problems) == earlier_problems
         with self._at(*location, step.kind):
             impact = self._action(location, step)
             if has_cluster and step.needs_cluster:
@@ -209,6 +223,9 @@ class StepValidation:
         return Impact.OBSERVE
 
     def _experiment(self, location: Location, step: Step) -> None:
+        """Validates an experiment step, and stores its experiment in the drill. A site loss has
+        none.
+        """
         from pytest_k8sha.faults.chaos import files
         from pytest_k8sha.faults.chaos.manifests import checked
 
@@ -242,6 +259,7 @@ class StepValidation:
             raise UsageError(f"the file has {len(orders)} experiments", remedy=remedy)
 
         self.drill.experiments[location] = orders[0]
+        # These faults act on processes or machines, which only the cluster's provider can reach.
         if orders[0].spec.members or orders[0].spec.action in {
             "stop",
             "stop-kubelet",
@@ -275,6 +293,7 @@ class StepValidation:
         return Impact.DISRUPT
 
     def _workflow(self, location: Location, step: Step, workflow: Workflow) -> None:
+        """Validates a workflow step. Stores the definition in the drill if it comes from a file."""
         exactly_one(workflow, "file", "template")
         self._need_requests()
         if location[0] != "steps" or "rollback" in location:
@@ -287,6 +306,7 @@ class StepValidation:
             self.drill.manifests[location] = [definition]
 
     def _restore(self, step: Step, restore: Restore) -> None:
+        """Validates that the backup exists, and that it fits the step's cluster and namespace."""
         exactly_one(restore, "snapshot", "etcd", "manifests")
         self._need_provider(step.cluster, "a restore")
         source = self._snapshots.get(restore.snapshot)
@@ -312,13 +332,16 @@ class StepValidation:
             )
 
     def _verify(self, location: Location, step: Step, reference: str) -> None:
+        """Validates one reference of a verify step: the id of a check, or a pytest node id."""
         if not ID_PATTERN.fullmatch(reference):
+            # A node id, such as tests/test_shop.py::test_order[eu].
             file, *names = reference.partition("[")[0].split("::")
             path = self._file(file)
             if names and not (path.is_file() and names[-1] in path.read_text(errors="replace")):
                 raise UsageError(f"{file} has no such test", value=names[-1])
             return
 
+        # The prefix of a check's id names its suite.
         suite = SUITES.get(reference[:3], "")
         if suite not in self._catalogues:
             self._catalogues[suite] = Catalogue.of([bundled("suites", suite)] if suite else [])
@@ -342,6 +365,7 @@ class StepValidation:
 
 
 def exactly_one(part: object, *keys: str) -> None:
+    """Raises `UsageError` unless exactly one of these fields of ``part`` is set."""
     given = [key for key in keys if getattr(part, key)]
     if len(given) != 1:
         raise UsageError(

@@ -24,6 +24,7 @@ class Validation(StepValidation):
     """Validates and completes a whole drill."""
 
     def run(self) -> None:
+        """Reports the errors of every section, and stores in the drill what the sections refer to."""
         self._people()
         self._clusters()
         rules = {
@@ -31,8 +32,6 @@ class Validation(StepValidation):
             "probe": self._probe,
             "ledger": self._ledger,
             "abort": self._abort,
-        }
-        rules |= {
             "standby": self._standby,
             "notify": self._receivers,
             "improvements": self._improvements,
@@ -55,6 +54,7 @@ class Validation(StepValidation):
         self._objectives()
 
     def _people(self) -> None:
+        """The operator, the witness and the approver must be different people."""
         people = self.drill.spec.people
         for role, other in (
             ("approver", "operator"),
@@ -100,16 +100,17 @@ class Validation(StepValidation):
     def _standby(self) -> None:
         standby = self.drill.spec.standby
         if isinstance(standby, Standby):
-            members = (
-                ["", ""] if standby.primary and standby.cluster else [*self._members(), "", ""]
-            )
-            names = standby.primary or members[0], standby.cluster or members[1]
-            for name in names:
-                self._allow(name, Impact.OBSERVE)
+            # The defaults are the first two members of the failover plan.
+            members = [] if standby.primary and standby.cluster else self._members()
+            first, second, *_ = [*members, "", ""]
+            primary = standby.primary or first
+            secondary = standby.cluster or second
 
-            if names[0] == names[1]:
+            self._allow(primary, Impact.OBSERVE)
+            self._allow(secondary, Impact.OBSERVE)
+            if primary == secondary:
                 raise UsageError(
-                    "the primary and the standby must be different clusters", value=names[0]
+                    "the primary and the standby must be different clusters", value=primary
                 )
 
     def _probe(self) -> None:
@@ -186,6 +187,9 @@ class Validation(StepValidation):
             )
 
     def _objectives(self) -> None:
+        """Stores the RTO, the RPO and the SLO in the drill, and reports a drill that nothing can
+        fail.
+        """
         spec = self.drill.spec
         service = self._load_bia_service()
         # With invalid objectives or steps, the objectives of the BIA would only cause further errors.
@@ -244,10 +248,14 @@ class Validation(StepValidation):
             raise UsageError("the recovery time of a drill is its RTO", remedy="use objectives.rto")
 
     def _recovery_objective(self, name: str, promised: float | None, steps: list[Step]) -> None:
+        """Stores the ``rto`` or the ``rpo``, and raises `UsageError` if the steps cannot measure
+        it.
+
+        ``promised`` is the limit in the BIA. It is the default, and the drill may only be stricter.
+        """
         spec = self.drill.spec
-        limit = (
-            promised if getattr(spec.objectives, name) is None else getattr(spec.objectives, name)
-        )
+        stated = getattr(spec.objectives, name)
+        limit = promised if stated is None else stated
         if limit is None and name == "rpo" and spec.ledger and not self.problems:
             problem = "the ledger measures data loss, but the drill has no RPO"
             raise UsageError(problem, remedy="give an RPO, such as 0s")

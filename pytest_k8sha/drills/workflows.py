@@ -24,6 +24,9 @@ OBSERVATION = 10.0
 
 
 def run(context: Context, step: Step, workflow: Workflow, location: Location) -> StepOutcome:
+    """Waits for the outage, runs the workflow to its end, and judges it by whether the service
+    recovers.
+    """
     cluster = context.environment.cluster(step.cluster)
     monitor = context.monitor
     objects = context.drill.manifests.get(location) or [
@@ -96,7 +99,11 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
 def judge(
     status: WorkflowStatus, *, recovered: bool, notified: bool | None, repairable: bool
 ) -> tuple[Verdict, str]:
-    """``notified`` is None if the drill does not receive the workflow's notification."""
+    """Returns the verdict and the summary of a workflow that has ended.
+
+    ``repairable`` is whether the drill expects it to succeed. ``notified`` is None if the drill
+    does not receive the workflow's notification.
+    """
     if status.succeeded and not recovered:
         return (
             Verdict.FAILED,

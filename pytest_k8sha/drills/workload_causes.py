@@ -1,4 +1,11 @@
-"""Finds in the objects of one namespace why its workloads do not serve. Sends no request."""
+"""Finds in the objects of one namespace why its workloads do not serve. Sends no request.
+
+`find` looks at workloads, pods, PodDisruptionBudgets and Services, in that order. The causes of
+pods are grouped by owner and sorted by rank: a pod that is stuck comes before one on a lost node,
+and that before one which may only need more time. An example of a cause::
+
+    Deployment shop/web: 2 pods cannot be scheduled
+"""
 
 from __future__ import annotations
 
@@ -27,6 +34,11 @@ from pytest_k8sha.rules.workloads.scheduler import node_affinity
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""
 _VOLUME_EVENTS = {"FailedAttachVolume", "FailedMount"}
+
+# The ranks of the causes of pods. The lowest is reported first.
+_STUCK = 0
+_NODE_LOST = 1
+_STARTING = 2
 
 
 @dataclass
@@ -140,9 +152,12 @@ def _without_messages(state: Object) -> Object:
 
 
 def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause] | None:
-    """Returns why a pod does not serve, with a rank. The message continues a number of pods."""
+    """Returns why a pod does not serve, with a rank. `_of_pods` puts "2 pods" in front of the
+    message.
+    """
     node = pod["spec"].get("nodeName")
     if node in nodes.down:
+        # The pod of a DaemonSet belongs to its node, and is not replaced elsewhere.
         if controller(pod).get("kind") == "DaemonSet":
             return None
         return _on_lost_node(pod, nodes)
@@ -152,47 +167,58 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     failure = next(failures.of_pods([pod], namespace.pods, namespace.events), None)
     if failure:
         if not node:
-            return 0, _unschedulable(pod, failure, nodes)
+            return _STUCK, _unschedulable(pod, failure, nodes)
 
-        container = f"container {failure.container}: " if failure.container else ""
-        message = f"cannot start: {container}{failure.message or failure.reason}"
-        command = commands.command(
-            "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
-        )
-        remedy = "check the image's name, its pull secret and the registry"
-        if failure.reason not in failures.IMAGES | failures.NO_IMAGE:
-            remedy = f"read `{command}`" if failure.pod else failure.remedy
-        return 0, Cause(reason=failure.reason, message=message, remedy=remedy)
+        return _STUCK, _cannot_start(failure, namespace)
 
     if not node:
         remedy = "check that kube-scheduler is running"
-        return 2, Cause(
+        return _STARTING, Cause(
             reason="Pending", message="pending, without a decision of the scheduler", remedy=remedy
         )
 
     if (pod.get("status") or {}).get("phase") == "Running":
         remedy = "read the container's log, and check its readiness probe and its dependencies"
-        return 2, Cause(reason="NotReady", message="running, but not ready", remedy=remedy)
+        return _STARTING, Cause(reason="NotReady", message="running, but not ready", remedy=remedy)
 
+    # A volume that cannot be attached or mounted shows only in events, not in the pod's status.
     for event in reversed(namespace.events):
-        about = (event.get("involvedObject") or {}).get("uid")
-        if event.get("reason") in _VOLUME_EVENTS and about == pod["metadata"].get("uid"):
+        involved_uid = (event.get("involvedObject") or {}).get("uid")
+        if event.get("reason") in _VOLUME_EVENTS and involved_uid == pod["metadata"].get("uid"):
             remedy = "check that the volume exists, and that no other node still has it attached"
             message = f"cannot start: {redact_text(event.get('message'))}"
-            return 0, Cause(reason=event["reason"], message=message, remedy=remedy)
+            return _STUCK, Cause(reason=event["reason"], message=message, remedy=remedy)
 
-    return 2, Cause(
+    return _STARTING, Cause(
         reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})"
     )
 
 
+def _cannot_start(failure: failures.Failure, namespace: Namespace) -> Cause:
+    """Describes the failure of a pod that has a node."""
+    container = f"container {failure.container}: " if failure.container else ""
+    message = f"cannot start: {container}{failure.message or failure.reason}"
+    command = commands.command(
+        "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
+    )
+
+    if failure.reason in failures.IMAGES | failures.NO_IMAGE:
+        remedy = "check the image's name, its pull secret and the registry"
+    elif failure.pod:
+        remedy = f"read `{command}`"
+    else:
+        remedy = failure.remedy
+    return Cause(reason=failure.reason, message=message, remedy=remedy)
+
+
 def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
+    """Returns why a pod on a node that is down has no replacement, with a rank; None if it has one."""
     node = pod["spec"]["nodeName"]
     if is_being_deleted(pod):
         if controller(pod).get("kind") != "StatefulSet":
             return None  # it has been replaced
 
-        return 0, Cause(
+        return _STUCK, Cause(
             reason="Terminating",
             message=f"stuck on a node that is down ({node}); a StatefulSet replaces a pod only after it is gone",
             remedy="once the node is certainly powered off, delete it, or taint it with "
@@ -202,8 +228,9 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
     remedy = "spread enough replicas over nodes and zones to serve without this node"
     if node not in nodes.not_ready:
         message = f"on a stopped node ({node}) that Kubernetes still reported as Ready, so no replacement was created"
-        return 1, Cause(reason="NodeLost", message=message, remedy=remedy)
+        return _NODE_LOST, Cause(reason="NodeLost", message=message, remedy=remedy)
 
+    # Kubernetes evicts the pod only after its toleration of the unreachable node has run out.
     seconds = [
         toleration["tolerationSeconds"]
         for toleration in pod["spec"].get("tolerations") or []
@@ -212,12 +239,15 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
     ]
     delay = f" (tolerationSeconds: {min(seconds)})" if seconds else ""
     message = f"on a node that is not ready ({node}), and not evicted yet{delay}"
-    return 1, Cause(
+    return _NODE_LOST, Cause(
         reason="NodeNotReady", message=message, remedy=f"{remedy}, or lower tolerationSeconds"
     )
 
 
 def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Cause:
+    """Describes a pod that has no node. Names its node selector or affinity if that allows no
+    working node.
+    """
     message = "cannot be scheduled"
     remedy = failure.remedy
     fields = node_affinity.describe(pod["spec"])
@@ -232,6 +262,7 @@ def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Caus
         message += f": {rules} allows {allowed}"
         remedy = f"remove or widen {' and '.join(fields)}, so that the pods can run on the remaining nodes"
 
+    # The scheduler's message ends with its attempts to make room, which do not explain the failure.
     scheduler = failure.message.partition(" preemption: ")[0].removesuffix(
         " no new claims to deallocate,"
     )
@@ -245,6 +276,10 @@ def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Caus
 def _of_workloads(
     workloads: Iterable[Object], namespace: Namespace, *, is_probed: bool
 ) -> Iterator[Cause]:
+    """Yields a cause for each workload that cannot create its pods.
+
+    Zero replicas are a cause only if the workload ``is_probed``; any other may be idle on purpose.
+    """
     for workload in workloads:
         subject = f"{workload['kind']} {namespace.name}/{name_of(workload)}"
         pods = [pod for pod in namespace.pods if _selects(workload, pod)]
@@ -260,6 +295,7 @@ def _of_workloads(
 
 
 def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Iterator[Cause]:
+    """Yields a cause for each PodDisruptionBudget that blocks the drain of a cordoned node."""
     draining = [
         pod
         for pod in pods
@@ -267,26 +303,31 @@ def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Itera
     ]
     for budget in namespace.budgets:
         status = budget.get("status") or {}
-        blocked = {
+        blocked_nodes = {
             pod["spec"]["nodeName"] for pod in draining if budget_selects(budget, pod["metadata"])
         }
-        if blocked and status.get("disruptionsAllowed") == 0:
+        if blocked_nodes and status.get("disruptionsAllowed") == 0:
             yield Cause(
                 reason="EvictionBlocked",
                 subject=f"PodDisruptionBudget {namespace.name}/{name_of(budget)}",
-                message=f"it allows no eviction from {listed(sorted(blocked))}: it requires "
+                message=f"it allows no eviction from {listed(sorted(blocked_nodes))}: it requires "
                 f"{status.get('desiredHealthy')} healthy pods, and has {status.get('currentHealthy')}",
                 remedy="make the other replicas ready, or relax the budget",
             )
 
 
 def _of_services(namespace: Namespace, nodes: Nodes, only: Object | None) -> Iterator[Cause]:
-    """A pod on a stopped node does not count, although it stays an endpoint until Kubernetes notices the loss."""
+    """Yields a cause for each Service without a serving pod. With ``only``, for those that select
+    that workload.
+
+    A pod on a stopped node does not count, although it stays an endpoint until Kubernetes notices
+    the loss.
+    """
     for service in namespace.services:
         selector = service["spec"].get("selector")
-        if not selector or (
-            only and not selectors.covers(selector, labels_of(only["spec"]["template"]))
-        ):
+        if not selector:  # its endpoints do not come from pods
+            continue
+        if only and not selectors.covers(selector, labels_of(only["spec"]["template"])):
             continue
 
         selected = [pod for pod in namespace.pods if selectors.covers(selector, labels_of(pod))]

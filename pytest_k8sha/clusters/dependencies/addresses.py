@@ -1,7 +1,20 @@
-"""Finds the addresses that a variable, a command line or a configuration file tells a program to call.
+"""Finds the addresses that a variable, a command line or a configuration file tells a program to
+call.
 
-An address counts by its form or by the name of its key. A name inside the cluster is later confirmed by a Service, so
-it needs less evidence than an outside host. Text that may be part of a credential never gives an outside host.
+An address counts by its form or by the name of its key. A name inside the cluster is later
+confirmed by a Service, so
+it needs less evidence than an outside host. Text that may be part of a credential never gives an
+outside host.
+
+For example:
+
+    DB_HOST=db                      the key says that "db" is a host
+    URL=https://api.example.com/v1  the scheme does; the port is 443
+    curl shop                       the client program does
+    LISTEN_ADDR=0.0.0.0:80          no address: the program does not call it
+
+`addresses` splits a text into lines, `_in_line` a line into keys and values, and `_in_item` reads
+one value. The patterns for keys match their `_normalised` form.
 """
 
 from __future__ import annotations
@@ -13,14 +26,18 @@ from typing import NamedTuple
 
 from pytest_k8sha.core.safety.free_text import SENSITIVE
 
+# A URL or another word, with the "=", ":" or ">" that makes it a key; or the end of a shell
+# command.
 _WORD = re.compile(
     r"(?P<word>(?:[\w+.:-]{0,60}://(?:(?![,;][\w+.-]{1,30}://)[^\s\"'`<>|])*)|[^\s\"'`<>(){}\[\],;=|&]+)"
     r"(?P<assigns>[\"']?[ \t]*[=:>](?!=))?|(?P<end>[;|&])"
 )
 _COMMENT = re.compile(r"(?:^|\s)(?:#|//\s)|^\s*(?:;|//|--\s|!)")
 _BLOCK_COMMENT = re.compile(r"<!--.*?(?:-->|\Z)|^[ \t]*/\*.*?(?:\*/|\Z)", re.DOTALL | re.MULTILINE)
+# A key whose value begins on the next line: "hosts:", "hosts = [", "config: |".
 _OPENING_KEY = re.compile(r"([\w.-]+)[\"']?\s*[:=]\s*[\[|>-]*$")
 _NEXT_URL = re.compile(r"[\s,;\"'][\w+.-]{1,30}://")
+# "db:5432", also with the prefixes of a DNS lookup, as in "dnssrv+_grpc._tcp.store".
 _HOST_PORT = re.compile(
     r"(?:dns\w*\+)?(?:_[\w-]+\._tcp\.)?([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)\.?(?::(\d{1,5}))?"
 )
@@ -39,14 +56,17 @@ _NOT_CALLED = re.compile(
     r"|(redirect|callback|root|site|external|runbook) ur[il]|return|rewrite)s?$"
 )
 """A key for the program's own address, for what it accepts, or for what it only shows."""
+# A link for people, or the identifier of a schema. The program does not call it.
 _DOCUMENT = re.compile(
     r"licen[cs]e|schemas?\b(?!.?registry)|xmlns|\b(docs?|documentation|help|homepage|logo|icon|terms|privacy|wiki)\b"
     r"|\.(xsd|dtd)\b|\bw3\.org"
 )
+# The schemes of URLs whose first part is not a host: s3://bucket, file:///etc.
 _NOT_NETWORK = re.compile(
     r"(file|unix|s3a?|gs|spiffe|docker|classpath|sqlite3?|vault|secret|fd|k8s|kubernetes)$"
 )
 _CLIENTS = re.compile(r"curl|wget|nc|ncat|nslookup|ping|telnet|grpcurl|wait-for(-it)?(\.sh)?")
+# A quick test that spares most lines the search word by word.
 _MAY_HAVE_ADDRESS = re.compile(
     rf"[.:][\w/]|host|addr|server|point|ur[il]|stream|seed|source|pass|-h|{_CLIENTS.pattern}"
 )
@@ -55,6 +75,7 @@ _TOP_LEVEL = re.compile(
     r"|(?!py|sh|js|ts|md|db|rb|so|go|id)[a-z]{2})$"
 )
 """Tells a host without a scheme from the name of a file or a class."""
+# The default port of each URL scheme.
 _PORTS = {
     "http": 80,
     "ws": 80,
@@ -74,7 +95,10 @@ _PORTS = {
 
 
 class Address(NamedTuple):
-    """``port`` is 0 if it is unknown."""
+    """A host that a setting names. ``port`` is 0 if it is unknown.
+
+    ``may_be_outside`` is whether it counts as an outside host if no Service has its name.
+    """
 
     host: str
     port: int
@@ -91,7 +115,7 @@ def addresses(text: str, key: str = "") -> Iterator[Address]:
 
     # A name that an nginx configuration defines is no host.
     upstreams = set(re.findall(r"^[ \t]*upstream\s+(\S+)\s*\{", text, re.MULTILINE))
-    is_value = "\n" not in text.strip()
+    is_single_line = "\n" not in text.strip()
 
     # A line such as `hosts:` gives its key to the lines that are indented below it.
     parent = ""
@@ -107,9 +131,11 @@ def addresses(text: str, key: str = "") -> Iterator[Address]:
         if _is_excluded(parent):
             continue
 
-        outer_key = key if is_value else parent
+        outer_key = key if is_single_line else parent
         if _is_host_key(outer_key) or _MAY_HAVE_ADDRESS.search(content.lower()):
-            for address in _in_line(content, line, outer_key, is_value=is_value and bool(key)):
+            for address in _in_line(
+                content, line, outer_key, is_value=is_single_line and bool(key)
+            ):
                 if address.host not in upstreams:
                     yield address
 

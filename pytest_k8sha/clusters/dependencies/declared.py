@@ -1,4 +1,17 @@
-"""Reads the dependencies that a cluster's objects declare. Reads no Secret, and keeps no value."""
+"""Reads the dependencies that a cluster's objects declare. Reads no Secret, and keeps no value.
+
+The result is a `DependencyMap`, which has:
+
+* *edges*, each from a caller to a target. A Deployment with the variable ``DB=postgres://db:5432``
+  calls the Service ``db``, and an Ingress or a route calls the Services that it names;
+* *backends*: the workloads that answer for each Service;
+* *gaps*: what could not be read, and why. Functions add to the ``gaps`` that they are given.
+
+Callers and targets in the cluster are named ``Kind namespace/name``. Start at `declared_map`.
+
+In a copy of a cluster the addresses are redacted. So the map of the source is stored in an
+annotation (`packed`), and merged with what the copy's own objects declare.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +53,9 @@ MAX_EDGES = 50_000
 """So many fit into one line of a snapshot or a record."""
 GATEWAY_API = "gateway.networking.k8s.io"
 _MAX_ANNOTATION = 200_000  # all annotations of an object may have 256 KiB
+# The limit in bytes for a decompressed annotation, which may be a decompression bomb.
 _MAX_UNPACKED = 2**25
+# The path of the pod template in each kind of workload.
 _TEMPLATES = {
     "Deployment": "spec.template",
     "StatefulSet": "spec.template",
@@ -48,6 +63,7 @@ _TEMPLATES = {
     "Job": "spec.template",
     "CronJob": "spec.jobTemplate.spec.template",
 }
+# The kinds to list, by API version. ReplicaSets only link pods to their Deployments.
 _KINDS = {
     "apps/v1": ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet"),
     "batch/v1": ("CronJob", "Job"),
@@ -62,7 +78,7 @@ def declared_edges(objects: Sequence[Object]) -> list[Edge]:
     for obj in objects:
         if obj["kind"] == "ConfigMap":
             data = obj.get("data") or {}
-            config_maps[_key(obj)] = {key: str(text) for key, text in data.items()}
+            config_maps[_namespace_and_name(obj)] = {key: str(text) for key, text in data.items()}
 
     return list(_build_map(objects, lambda _: config_maps, {}).edges)
 
@@ -70,22 +86,25 @@ def declared_edges(objects: Sequence[Object]) -> list[Edge]:
 def declared_map(lists: Snapshot, namespaces: Collection[str] = ()) -> DependencyMap:
     """Returns the calls from ``namespaces``, or from all. A kind that may not be listed becomes a gap. Raises
     `RequestError` if the API server fails."""
-    result = lists.derived(("dependency map", *namespaces), lambda: _read(lists, namespaces))
+    result = lists.derived(("dependency map", *namespaces), lambda: _read_map(lists, namespaces))
     if not namespaces:
         return result
-    return result.only(e for e in result.edges if parts_of(e.caller)[1] in namespaces)
+    return result.only(e for e in result.edges if _namespace_of(e.caller) in namespaces)
 
 
 def with_backends(lists: Snapshot, edges: Collection[Edge]) -> DependencyMap:
     """Returns a map of ``edges`` that has the workloads behind their Services."""
-    namespaces = {parts_of(edge.target)[1] for edge in edges} - {""}
+    namespaces = {_namespace_of(edge.target) for edge in edges} - {""}
     gaps = dict[str, str]()
     objects = _list_kinds(lists, _KINDS, namespaces, gaps) if namespaces else []
     return DependencyMap((), _backends(_workloads(objects), objects), gaps).only(edges)
 
 
 def packed(dependencies: DependencyMap) -> str:
-    """Returns the value of `ANNOTATION`."""
+    """Returns the map as the value of `ANNOTATION`: JSON, compressed, in base64.
+
+    A map that does not fit is replaced by one that has only a gap.
+    """
     text = base64.b64encode(zlib.compress(json.dumps(dependencies.as_dict()).encode())).decode()
     too_large = DependencyMap(gaps={"the edges of the source": "they are too many for a twin"})
     if len(text) <= _MAX_ANNOTATION:
@@ -111,19 +130,20 @@ def _unpacked(text: str) -> object:
         return None
 
 
-def _read(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
+def _read_map(lists: Snapshot, namespaces: Collection[str]) -> DependencyMap:
+    """Lists the objects of these namespaces, or of all, and builds their map."""
     gaps = dict[str, str]()
-    source = _map_of_source(lists)
+    source_map = _map_of_source(lists)
 
     kinds = _KINDS | _route_kinds(lists)
     objects = _list_kinds(lists, kinds, namespaces, gaps)
     if namespaces:  # their workloads may call any Service
-        elsewhere = dict[str, str]()
-        objects += _list_kind("Service", lambda _: lists.current("v1", "Service"), (), elsewhere)
-        gaps |= {f"{kind} of other namespaces": reason for kind, reason in elsewhere.items()}
+        service_gaps = dict[str, str]()
+        objects += _list_kind("Service", lambda _: lists.current("v1", "Service"), (), service_gaps)
+        gaps |= {f"{kind} of other namespaces": reason for kind, reason in service_gaps.items()}
 
-    if source:  # the values of a copy's ConfigMaps are redacted, so they are not read
-        return source.merged(_build_map(objects, lambda _: {}, gaps))
+    if source_map:  # the values of a copy's ConfigMaps are redacted, so they are not read
+        return source_map.merged(_build_map(objects, lambda _: {}, gaps))
 
     read_config_maps = partial(_read_config_maps, lists, namespaces, gaps)
     return _build_map(objects, read_config_maps, gaps)
@@ -147,7 +167,7 @@ def _read_config_maps(
     """Returns the data of these ConfigMaps. The others are dropped page by page."""
 
     def keep_used(page: list[Object]) -> None:
-        page[:] = [obj for obj in page if _key(obj) in names]
+        page[:] = [obj for obj in page if _namespace_and_name(obj) in names]
 
     client = without_masking(lists.client)
 
@@ -155,7 +175,7 @@ def _read_config_maps(
         return client.resource("v1", "ConfigMap").list(namespace, each_page=keep_used)
 
     used = _list_kind("ConfigMap", list_in, namespaces, gaps)
-    return {_key(obj): obj.get("data") or {} for obj in used}
+    return {_namespace_and_name(obj): obj.get("data") or {} for obj in used}
 
 
 def _list_kinds(
@@ -164,6 +184,7 @@ def _list_kinds(
     namespaces: Collection[str],
     gaps: dict[str, str],
 ) -> list[Object]:
+    """Lists several kinds, given by API version, as `_list_kind` does."""
     objects = []
     for version, names in kinds.items():
         for kind in names:
@@ -203,11 +224,12 @@ def _build_map(
     workloads = _workloads(objects)
     services = Services(obj for obj in objects if obj["kind"] == "Service")
     backends = _backends(workloads, objects)
+    # The first entry is the workload's template, or one of its pods if it has no template.
     specs = {name: pods[0].get("spec") or {} for name, pods in workloads.items()}
 
     used_config_maps = set[tuple[str, str]]()
     for name, spec in specs.items():
-        namespace = parts_of(name)[1]
+        namespace = _namespace_of(name)
         used_config_maps.update((namespace, used) for used in config_map_names(spec))
     config_maps = read_config_maps(used_config_maps) if used_config_maps else {}
 
@@ -215,7 +237,8 @@ def _build_map(
     for obj in objects:
         edges.update(_route_edges(obj, services))
 
-    # A workload that a route leads to is often told its own public name.
+    # A workload behind a route often has its own public host name in a setting, such as its base
+    # URL. That is no dependency. The detail of a route's edge is its host.
     own_hosts = set[tuple[str, str]]()
     for edge in edges:
         own_hosts.update((edge.detail, workload) for workload in backends.get(edge.target, ()))
@@ -241,7 +264,7 @@ def _workload_edges(
         return set(addresses(text, key))
 
     for name, spec in specs.items():
-        namespace = parts_of(name)[1]
+        namespace = _namespace_of(name)
         for source, detail, key, text in settings(spec, namespace, config_maps):
             for address in addresses_in(text, key):
                 resolved = services.resolve(address, namespace)
@@ -250,13 +273,21 @@ def _workload_edges(
                     yield Edge(name, target, port, source, detail)
 
 
-def _key(obj: Object) -> tuple[str, str]:
+def _namespace_of(name: str) -> str:
+    """Returns the namespace in ``Kind namespace/name``."""
+    return parts_of(name)[1]
+
+
+def _namespace_and_name(obj: Object) -> tuple[str, str]:
     return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
-    """Returns the template and the pods of each workload. The owner of other pods, such as a custom resource, is a
-    workload too."""
+    """Returns the template and then the pods of each workload, by the workload's name.
+
+    The owner of other pods, such as a custom resource, is a workload too, and so is a pod without
+    an owner.
+    """
     owners = {
         str(ObjectRef.of(obj)): owner_of(obj)
         for obj in objects
@@ -265,7 +296,7 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
 
     def owner_or_self(name: str, owner: Mapping[str, str] | None) -> str:
         if owner and owner["kind"] != "Node":  # a node owns the mirror pod of a static pod
-            return f"{owner['kind']} {parts_of(name)[1]}/{owner['name']}"
+            return f"{owner['kind']} {_namespace_of(name)}/{owner['name']}"
         return name
 
     templates = []
@@ -285,6 +316,9 @@ def _workloads(objects: Sequence[Object]) -> dict[str, list[Object]]:
 
 
 def _is_owned_or_complete_job(obj: Object) -> bool:
+    """Whether this is a Job that is no workload of its own: its owner stands for it, or it has
+    ended.
+    """
     return obj["kind"] == "Job" and bool(owner_of(obj) or value_at(obj, "status.completionTime"))
 
 
@@ -316,14 +350,14 @@ def _selected_workloads(
     selectors: dict[str, list[tuple[Object, str]]] = {}
     for obj in objects:
         if obj["kind"] == "Service" and value_at(obj, "spec.selector"):
-            namespace, _ = _key(obj)
+            namespace, _ = _namespace_and_name(obj)
             selector = {"matchLabels": obj["spec"]["selector"]}
             selectors.setdefault(namespace, []).append((selector, str(ObjectRef.of(obj))))
     indexes = {namespace: SelectorIndex(items) for namespace, items in selectors.items()}
 
     selected: dict[str, list[str]] = {}
     for name, pods in sorted(workloads.items()):
-        index = indexes.get(parts_of(name)[1])
+        index = indexes.get(_namespace_of(name))
         if index is None:
             continue
 
@@ -345,7 +379,7 @@ def _route_edges(route: Object, services: Services) -> Iterator[Edge]:
         return
 
     for host, reference in references:
-        namespace = reference.get("namespace") or _key(route)[0]
+        namespace = reference.get("namespace") or _namespace_and_name(route)[0]
         name: Any = reference.get("name")
         port = _port_number(reference, services.specs.get((namespace, name), {}))
 

@@ -28,8 +28,11 @@ def parts_of(node: str) -> tuple[str, str, str]:
 
 @dataclass(frozen=True)
 class DependencyMap:
-    """``backends`` has the workloads that each called Service selects. ``gaps`` has what could not be read, such as
-    ``ConfigMaps``, each with the reason."""
+    """Who calls whom in one cluster.
+
+    ``backends`` has the workloads that each called Service selects. ``gaps`` has what could not be
+    read, such as ``ConfigMaps``, each with the reason.
+    """
 
     edges: tuple[Edge, ...] = ()
     backends: dict[str, list[str]] = field(default_factory=dict)
@@ -60,7 +63,9 @@ class DependencyMap:
         return cls(gaps={"stored edges": "they are not valid"})
 
     def merged(self, newer: DependencyMap) -> DependencyMap:
-        """An edge that both maps have keeps the newest ``need`` that is known."""
+        """Returns a map with the edges of both. An edge that both have keeps the newest ``need``
+        that is known.
+        """
         edges: dict[tuple[object, ...], Edge] = {}
         for edge in (*self.edges, *newer.edges):
             key = edge.caller, edge.target, edge.port, edge.source, edge.detail

@@ -58,7 +58,8 @@ class Services:
             alias = address._replace(host=host, is_certain=True, may_be_outside=True)
             return self.resolve(alias, "", aliases - 1)
 
-        target = f"Service {key[0]}/{key[1]}"
+        service_namespace, service_name = key
+        target = f"Service {service_namespace}/{service_name}"
         # Any port of the pods of a headless Service can be called.
         if address.port in ports or (address.port and _is_headless(spec)):
             return target, address.port
@@ -89,6 +90,9 @@ class Services:
         return self._by_ip.get(host)
 
     def _is_outside(self, host: str) -> bool:
+        """Whether a host that is no Service can be outside the cluster: a domain name, or a usable
+        IP address.
+        """
         first, _, domain = host.partition(".")
         if not host[-1].isdigit():
             return (

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     """The data by namespace and name."""
     _Setting = tuple[Source, str, str, str]
 
+# $(NAME), ${NAME}, ${NAME:-default}, ${NAME:default} or $NAME.
 _VARIABLE = re.compile(r"\$\((\w+)\)|\$\{([\w.]+)(?::-?([^${}]*))?\}|\$([A-Z_][A-Z0-9_]*)")
 _MAX_VARIABLE = 2000
 """Longer values are not substituted, so that variables that refer to each other cannot grow without bounds."""
@@ -152,12 +153,13 @@ def _expanded(text: str, environment: Mapping[str, str]) -> str:
     """Expands ``$(NAME)`` as the kubelet does, and ``$NAME`` and ``${NAME:default}`` as a shell or a framework does."""
 
     def value(match: re.Match[str]) -> str:
-        name = match[1] or match[2] or match[4]
-        # The kubelet sets it for each Service.
+        in_parentheses, in_braces, default, bare = match.groups()
+        name = in_parentheses or in_braces or bare
+        # The kubelet sets a variable such as MY_DB_SERVICE_HOST for each Service.
         if name not in environment and name.endswith("_SERVICE_HOST"):
             return name.removesuffix("_SERVICE_HOST").lower().replace("_", "-")
 
-        result = environment.get(name, match[3] or _UNKNOWN)
+        result = environment.get(name, default or _UNKNOWN)
         if is_secret(name) or len(result) > _MAX_VARIABLE:
             return _UNKNOWN
         return result

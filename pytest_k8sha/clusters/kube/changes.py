@@ -117,9 +117,9 @@ def patch(
     is_skipped = not controller(obj) and any(
         tool.skips(obj, obj) for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)
     )
-    return Change(
-        "patch", *_identity(obj), body, patch_type, *(("", "") if is_skipped else _manager(obj))
-    )
+    # A tool that leaves the object as it is does not revert the patch.
+    manager, patch_field = ("", "") if is_skipped else _manager(obj)
+    return Change("patch", *_identity(obj), body, patch_type, manager, patch_field)
 
 
 def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -> Change:

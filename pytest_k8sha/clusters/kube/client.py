@@ -110,7 +110,9 @@ class Client:
 
     @property
     def _lease(self) -> _Lease:
-        """A thread that ends leaves its connection, and its open socket, to a later one."""
+        """This thread's connection. A thread that ends leaves it, with its open socket, to a later
+        one.
+        """
         if not hasattr(self._local, "lease"):
             try:
                 connection = self._idle.pop()
@@ -343,6 +345,7 @@ class Client:
         )
 
     def _derive(self, make: _Make, headers: Mapping[str, str] | None, *, who: str) -> Client:
+        """Returns another client that shares this one's guard and discovery."""
         return Client(
             make,
             guard=self.guard,

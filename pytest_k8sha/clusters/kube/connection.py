@@ -134,9 +134,9 @@ class Connection:
         """What sends a request, and the prefix of its path. Finding the pool only once saves a fifth of its cost."""
         if type(self.pools) is not urllib3.PoolManager:
             return self.pools, self.host.rstrip("/")
-        return self.pools.connection_from_url(self.host), (
-            urllib3.util.parse_url(self.host).path or ""
-        ).rstrip("/")
+        pool = self.pools.connection_from_url(self.host)
+        prefix = urllib3.util.parse_url(self.host).path or ""
+        return pool, prefix.rstrip("/")
 
     @cached_property
     def api_client(self) -> ApiClient:
@@ -170,6 +170,9 @@ class Connection:
         return client
 
     def set_up_tls(self, pools: urllib3.PoolManager) -> None:
+        """Gives the pools the shared TLS context, and silences their warnings if certificates are
+        not verified.
+        """
         if self.host.startswith("https:"):  # loading the system's certificates is slow
             pooled(pools.connection_pool_kw)
             if not self.verify:
@@ -177,6 +180,9 @@ class Connection:
 
     @contextmanager
     def _proxy(self) -> Iterator[tuple[str, dict[str, str] | None]]:
+        """Yields the proxy's URL, or an empty string, and its headers. Explains a failure to use
+        it.
+        """
         proxy = proxy_of(self.host, self.proxy)
         headers = None
         parts = urlsplit(proxy)
@@ -242,6 +248,7 @@ class Connector:
         return Connection(host, verify, tls, proxy, source, credential.certificate)
 
     def _authority(self) -> str | None:
+        """Returns the path of the cluster's CA file, which it writes if the data is inline."""
         data = self.cluster.get("certificate-authority-data")
         if not data:
             return self.cluster.get("certificate-authority") or None
@@ -280,6 +287,7 @@ class SharedConnector(Generic[T]):
 
 
 def redirected(client: ApiClient, url: str, server_name: str) -> ApiClient:
+    """Returns a client with the same credentials for another server."""
     return Connection.of(client).at(url, server_name).api_client
 
 

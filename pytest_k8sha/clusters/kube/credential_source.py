@@ -37,7 +37,11 @@ class CredentialSource:
         self._failed = -inf
 
     def credential(self) -> Credential:
-        """Raises `EnvironmentFailure` if the fetch fails, also in the threads that waited for that fetch."""
+        """Returns the current credential, and fetches one if necessary.
+
+        Raises `EnvironmentFailure` if the fetch fails, also in the threads that waited for that
+        fetch.
+        """
         requested_at = clock.now()
         with self._lock:  # a plugin may prompt the user, so it is not started twice
             if self._failure and requested_at < self._failed:
@@ -69,7 +73,7 @@ class ContextCredentials:
     source: CredentialSource
 
     def credential(self) -> Credential:
-        """Raises `EnvironmentFailure`."""
+        """Returns the current credential. Raises `EnvironmentFailure`."""
         try:
             return self.source.credential()
         except EnvironmentFailure as error:

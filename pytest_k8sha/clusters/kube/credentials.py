@@ -16,8 +16,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Credentials:
-    """``sort`` is certificate, token, command, password or none. ``ends`` is the expiry in seconds since the epoch;
-    None if the file does not give it, as for a token that is not a JWT or that a command fetches each time."""
+    """The type and the expiry of a context's credentials.
+
+    ``sort`` is certificate, token, command, password or none. ``ends`` is the expiry in seconds
+    since the epoch; None if the file does not give it, as for a token that is not a JWT or that a
+    command fetches each time. ``said`` describes them for a message.
+    """
 
     sort: str
     ends: float | None = None

@@ -27,7 +27,9 @@ _REMEDY = "log in again"
 
 
 class IdToken:
-    """``config`` is that of the provider."""
+    """An ID token that is refreshed when it expires. ``config`` is that of the kubeconfig's auth
+    provider.
+    """
 
     def __init__(self, config: Mapping[str, str]) -> None:
         self._config = dict(config)
@@ -126,7 +128,10 @@ def jwt_end(token: str) -> float | None:
 
 
 def jwt_claim(token: str, name: str, convert: Callable[[Any], T]) -> T | None:
-    """Returns None if the token is not a JWT or lacks the claim. Verifying the signature is left to the server."""
+    """Returns a claim of a JWT; None if the token is not a JWT or lacks the claim.
+
+    Verifying the signature is left to the server.
+    """
     try:
         _, payload, _ = token.split(".")
         return convert(

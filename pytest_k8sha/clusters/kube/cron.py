@@ -174,6 +174,7 @@ def _descriptor(body: str) -> Cron:
 
 
 def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> set[int]:
+    """Returns the numbers that one field matches, such as ``*/15``, ``1,3`` or ``mon-fri``."""
     numbers: set[int] = set()
     for part in text.split(","):
         body, slash, step_text = part.partition("/")
@@ -183,7 +184,10 @@ def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> 
             end = high
         else:
             start = _number(first, name, names)
-            end = _number(last, name, names) if dash else (high if slash else start)
+            if dash:
+                end = _number(last, name, names)
+            else:  # "5/10" means from 5 to the end of the range
+                end = high if slash else start
 
         step = _number(step_text, name, {}) if slash else 1
         if start < low or end > high:
@@ -215,6 +219,7 @@ def _least_gap(seconds: set[int], minutes: set[int], hours: set[int]) -> int:
 
 
 def _gap(values: set[int], cycle: int) -> int:
+    """Returns the smallest distance between two values that repeat after ``cycle``."""
     ordered = sorted(values)
     return min(
         (b - a for a, b in zip(ordered, [*ordered[1:], ordered[0] + cycle], strict=True)),

@@ -128,7 +128,9 @@ class Discovery:
         }
 
     def find(self, api_version: str, kind: str) -> Kind:
-        """Raises `KindNotServed` when the server does not offer the kind."""
+        """Returns a kind in one API version. Raises `KindNotServed` when the server does not offer
+        it.
+        """
         try:
             return self._index[api_version, kind]
         except KeyError:
@@ -152,6 +154,7 @@ class Discovery:
         return {kind.group for kind in self.kinds}
 
     def _aggregated(self, answer: dict[str, Any]) -> Iterable[Kind]:
+        """Yields the kinds of an aggregated discovery document, and notes its stale group versions."""
         for group in answer.get("items", []):
             name = group.get("metadata", {}).get("name", "")
             for version in group.get("versions", []):
@@ -175,6 +178,9 @@ class Discovery:
                     )
 
     def _legacy(self, root: str, answer: dict[str, Any]) -> Iterable[Kind]:
+        """Yields the kinds of a server without aggregated discovery, with one request for each
+        group version.
+        """
         if root == "/api":
             versions = [("", v) for v in answer.get("versions", [])]
         else:

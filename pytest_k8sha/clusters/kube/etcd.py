@@ -172,9 +172,8 @@ class Etcd:
     def members(self, member: int, *, timeout: float = TIMEOUT) -> list[Member]:
         """The list of members as one member has it."""
         members = []
-        for entry in (
-            self.ask(member, "/v3/cluster/member/list", timeout=timeout).get("members") or []
-        ):
+        response = self.ask(member, "/v3/cluster/member/list", timeout=timeout)
+        for entry in response.get("members") or []:
             name = str(entry.get("name", ""))
             is_learner = bool(entry.get("isLearner", False))
             client_urls = tuple(entry.get("clientURLs") or ())
@@ -184,12 +183,8 @@ class Etcd:
 
     def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:
         """The raised alarms: the id of the member that raised it, and its name such as ``NOSPACE``."""
-        alarms = (
-            self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout).get(
-                "alarms"
-            )
-            or []
-        )
+        response = self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout)
+        alarms = response.get("alarms") or []
         return [(_hex(alarm.get("memberID")), str(alarm.get("alarm", "NONE"))) for alarm in alarms]
 
     def healthy(self, member: int, *, timeout: float = TIMEOUT) -> bool:
@@ -212,6 +207,7 @@ class Etcd:
 
     def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
         """Returns the raw values of all keys that begin with ``prefix``, by key."""
+        # The first key after all that have the prefix.
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
         pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
@@ -222,11 +218,8 @@ class Etcd:
 
     def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
         """Returns the revision of the store."""
-        return int(
-            self.ask(member, "/v3/maintenance/status", timeout=timeout)
-            .get("header", {})
-            .get("revision", 0)
-        )
+        response = self.ask(member, "/v3/maintenance/status", timeout=timeout)
+        return int(response.get("header", {}).get("revision", 0))
 
     def content(
         self, member: int, revision: int = 0, *, timeout: float = 60.0
@@ -426,6 +419,7 @@ class _Responses(io.BufferedReader):
 
 
 def _accepted(path: str, status: int, content: bytes) -> dict[str, Any]:
+    """Returns the parsed response. Raises `ApiError` if etcd rejected the request."""
     response = dict(json.loads(content))
     if status != 200:
         raise ApiError(

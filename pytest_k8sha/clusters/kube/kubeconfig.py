@@ -46,7 +46,7 @@ class Context:
 
         A call raises `EnvironmentFailure` when the credentials cannot be used, such as an exec plugin that fails.
         """
-        # lazy: some commands send no requests.
+        # Imported here, because some commands send no requests.
         from pytest_k8sha.clusters.kube.connection import Connector
 
         cluster = self._part("clusters", "cluster")
@@ -261,7 +261,7 @@ def _resolved(entry: dict[str, Any], folder: Path) -> dict[str, Any]:
                     inner[key] = os.path.normpath(folder.absolute() / inner[key])
 
             command = (inner.get("exec") or {}).get("command", "")
-            # keep symlinks: some programs depend on the name by which they are invoked.
+            # Do not resolve symbolic links: some programs depend on the name by which they are invoked.
             if "/" in command:
                 inner["exec"] = {
                     **inner["exec"],

@@ -56,6 +56,9 @@ _PLUGIN_FORMS: dict[str, _Form] = {
 
 
 def mistyped_fields(data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yields each field of a kubeconfig's clusters and users that has the wrong type, with the
+    problem.
+    """
     for section, part in (("clusters", "cluster"), ("users", "user")):
         for number, entry in enumerate(data.get(section) or []):
             inner = entry.get(part) or {}

@@ -135,6 +135,9 @@ class Compactor:
         self._repeated = {}
 
     def _share(self, parent: Any) -> None:
+        """Replaces each string, map and list below ``parent`` with an equal one that was seen
+        before.
+        """
         parts = self._parts
         for key, value in parent.items() if type(parent) is dict else enumerate(parent):
             is_text = type(value) is str

@@ -47,6 +47,7 @@ ORDER = (
 
 
 _SECRET_KEY = re.compile(r"[-._a-zA-Z0-9]+")
+# ${name}, or its escaped form $${name}. The groups are the second dollar sign and the name.
 _PLACEHOLDER = re.compile(r"\$(\$?)\{([^{}]*)\}")
 
 
@@ -143,6 +144,7 @@ def substitute(value: Any, values: Mapping[str, str]) -> Any:
 
 
 def _each(value: Any, replace: Callable[[re.Match[str]], str]) -> Any:
+    """Replaces the placeholders in every string and key of a value."""
     if isinstance(value, str):
         return _PLACEHOLDER.sub(replace, value)
     if isinstance(value, dict):

@@ -191,12 +191,12 @@ def skipped(obj: Mapping[str, Any]) -> str:
     return ""
 
 
-def _is_recreated(kind: str, leading: Sequence[Mapping[str, Any]]) -> bool:
+def _is_recreated(kind: str, controllers: Sequence[Mapping[str, Any]]) -> bool:
     """Whether a controller recreates an object identically. An operator's claims and passwords are not recreated,
     because no other object holds their data. The claim of a pod is deleted with the pod."""
     if kind == "PersistentVolumeClaim":
-        return any(owner.get("kind") == "Pod" for owner in leading)
-    return bool(leading) and kind != "Secret"
+        return any(owner.get("kind") == "Pod" for owner in controllers)
+    return bool(controllers) and kind != "Secret"
 
 
 def _has_added_subjects(obj: Mapping[str, Any]) -> bool:
@@ -317,6 +317,7 @@ def _service(spec: Object, obj: Mapping[str, Any]) -> None:
 
 
 def _pod(spec: Object) -> None:
+    """Removes from a pod spec what the cluster adds: its node, its priority and its token volume."""
     for key in ("nodeName", "priority"):
         spec.pop(key, None)
 
@@ -336,6 +337,7 @@ def _pod(spec: Object) -> None:
 
 
 def _drop(meta: Object, key: str, names: tuple[str, ...]) -> None:
+    """Removes these labels or annotations. A name that ends with ``/`` is a prefix."""
     values = meta.get(key) or {}
     prefixes = tuple(name for name in names if name.endswith("/"))
     meta[key] = {

@@ -82,6 +82,9 @@ def _fields(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _all_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
+    """Yields the number and the value of each varint, string and message field. Fixed-size fields
+    are skipped.
+    """
     position = 0
     while position < len(data):
         tag, position = _number(data, position)

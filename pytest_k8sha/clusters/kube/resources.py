@@ -67,7 +67,7 @@ class Resource:
             try:
                 answer = self.client.request("GET", self.kind.path(namespace), query=query)
             except ApiError as error:
-                # once only.
+                # 410: the continue token has expired. Start again without pages, but only once.
                 if error.status != 410 or not (query.get("continue") and query["limit"]):
                     raise
                 items.clear()

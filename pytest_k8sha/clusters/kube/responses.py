@@ -60,7 +60,9 @@ def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
 
 
 def _parse(raw: bytes) -> Any:
-    """The fast parser rounds integers beyond 64 bits, which only a proxied service can send."""
+    """Parses JSON. Only API objects go to the fast parser, which rounds integers beyond 64 bits: a
+    proxied service can send those.
+    """
     if raw.startswith((b'{"kind":', b'{"apiVersion":')):
         return fast_json.loads(raw)
     return json.loads(raw)

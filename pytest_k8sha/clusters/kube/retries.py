@@ -28,7 +28,10 @@ _SERVER = "the API server"
 
 
 class Retries:
-    """Shared by all identities of one cluster. ``repeated`` counts the requests that were sent again."""
+    """Repeats failed reads while it is ``enabled``, and suspends requests to what keeps failing.
+
+    All identities of one cluster share it. ``repeated`` counts the requests that were sent again.
+    """
 
     def __init__(self) -> None:
         self.enabled = False
@@ -70,7 +73,8 @@ class Retries:
                 if isinstance(error, TransportError) and error.kind == "refused":
                     raise  # it costs no time, and the next check may find the server back
 
-                pause, retry_after = next(pauses, None), getattr(error, "retry_after", None) or 0.0
+                pause = next(pauses, None)
+                retry_after = getattr(error, "retry_after", None) or 0.0
                 if (
                     pause is None
                     or retry_after > LONGEST_PAUSE
@@ -91,6 +95,7 @@ class Retries:
             self._failures[group] = self._failures[_SERVER] = 0
 
     def _failed(self, group: str, error: Exception) -> None:
+        """Counts a lost request, and suspends the API group or the server at its limit."""
         with self._lock:
             for scope, limit in ((group, GROUP_LOSSES), (_SERVER, SERVER_LOSSES)):
                 self._failures[scope] += 1

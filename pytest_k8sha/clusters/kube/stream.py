@@ -29,6 +29,7 @@ class Stream(WSClient):
                 self._connected = False
             elif kind not in {ABNF.OPCODE_BINARY, ABNF.OPCODE_TEXT} or len(data) < 2:
                 continue
+            # The first byte of a frame is its channel.
             elif data[0] == CLOSE_CHANNEL and self.subprotocol == V5_CHANNEL_PROTOCOL:
                 self._closed_channels.add(data[1])
             else:

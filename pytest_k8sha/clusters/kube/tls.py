@@ -59,11 +59,13 @@ def unverified(manager: PoolManager) -> None:
 
 
 def pooled(options: dict[str, Any]) -> None:
-    """Installs such a context in a ``urllib3.PoolManager``, otherwise configured like urllib3's own.
+    """Puts a shared TLS context, with `closing` sockets, into the options of a
+    ``urllib3.PoolManager``.
 
-    The certificates move from the options to the context. Otherwise urllib3 would reload them for each connection into
-    the context that all threads share, and OpenSSL would free memory that another thread is reading. Certificates that
-    cannot be loaded stay in the options, so that urllib3 reports the error with the request.
+    The certificates move from the options to the context. Otherwise urllib3 would reload them for
+    each connection into the context that all threads share, and OpenSSL would free memory that
+    another thread is reading. Certificates that cannot be loaded stay in the options, so that
+    urllib3 reports the error with the request.
     """
     with _context_lock:
         if "ssl_context" in options:
@@ -92,7 +94,11 @@ def pooled(options: dict[str, Any]) -> None:
 def _context(
     trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[Any, ...], _: object
 ) -> ssl.SSLContext:
-    """Returns one context for all clients with the same certificates, because creating one takes milliseconds."""
+    """Returns one context for all clients with the same certificates, because creating one takes
+    milliseconds.
+
+    The last argument is only part of the cache key: it changes when a certificate file does.
+    """
     context = closing(create_urllib3_context(cert_reqs=checks[0]))
     if any(trusted):
         context.load_verify_locations(*trusted)

@@ -105,6 +105,7 @@ def is_rate(text: str) -> bool:
 
 
 def rate_number(text: str) -> int:
+    """Returns the number of a rate such as ``512 kbit``, without its unit; 0 if it has none."""
     digits = re.search(r"[0-9]+", text)
     return int(digits[0]) if digits else 0
 

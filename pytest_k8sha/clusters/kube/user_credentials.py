@@ -57,6 +57,7 @@ def source_of(user: Mapping[str, Any], cluster: Mapping[str, Any]) -> Credential
 
 @cache
 def _of_plugin(order: str) -> CredentialSource:
+    """Returns the one source for a plugin and its cluster information, which ``order`` has as JSON."""
     from pytest_k8sha.clusters.kube.credentials_plugin import run
 
     plugin, cluster = json.loads(order)

@@ -56,7 +56,9 @@ class ClusterState:
 
     @classmethod
     def load(cls, place: Path) -> ClusterState:
-        """Raises `EnvironmentFailure` when the folder holds no cluster."""
+        """Reads the state from a cluster's folder. Raises `EnvironmentFailure` when the folder
+        holds no cluster.
+        """
         path = place / STATE_FILE
         try:
             data = json.loads(path.read_text())

@@ -27,7 +27,7 @@ class Registry:
                     raise UsageError("two providers have the same name", value=provider.name)
 
     def get(self, name: str) -> Provider:
-        """Raises `UsageError` with the known names."""
+        """Returns the provider of this name. Raises `UsageError` with the known names."""
         return self._providers.get(name) or self._providers.setdefault(name, self._create(name))
 
     def _create(self, name: str) -> Provider:

@@ -136,6 +136,9 @@ def _has_option(line: Sequence[str], options: Sequence[str]) -> bool:
 
 
 def _is_namespaced(client: Client, line: Sequence[str]) -> bool:
+    """Whether a kubectl command needs a namespace. It does unless its verb or its kind is known to
+    have none.
+    """
     if not line or line[0] in WITHOUT_NAMESPACE:
         return False
 

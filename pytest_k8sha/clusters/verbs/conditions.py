@@ -22,6 +22,7 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 ABSENT = "it does not exist"
 
 _FIELD = re.compile(rf"(?P<path>{jsonpath.PATTERN})\}}?'?(?:=(?P<value>.*))?", re.DOTALL)
+# What may precede a field's path, as in jsonpath='{.status.phase}'.
 _BEFORE_FIELD = re.compile(r"^(?:jsonpath=)?'?\{?\$?\.?")
 _BUILT_IN = frozenset(
     {"rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
@@ -112,6 +113,8 @@ def _judge_by_function(function: Callable[[Object], Any]) -> Callable[[Object | 
 
 
 def _conditional(name: str, status: str) -> Goal:
+    """Returns the goal that the status condition ``name`` has this status."""
+
     def judge(obj: Object | None) -> Judgement:
         if obj is None:
             return False, ABSENT
@@ -146,6 +149,9 @@ def is_outdated(obj: Object, current: Any = None) -> bool:
 
 
 def _field(path: str, expected: str | None) -> Goal:
+    """Returns the goal that a JSONPath has the ``expected`` value, or with None any that is not
+    empty.
+    """
     accepted = {expected, expected.strip("'\"")} if expected is not None else set()
 
     def judge(obj: Object | None) -> Judgement:
@@ -162,14 +168,14 @@ def _field(path: str, expected: str | None) -> Goal:
             )
 
         text = jsonpath.as_text(values[0])
-        return (
-            text in accepted if accepted else values[0] not in ("", [], {})
-        ), f"{path} is {text}"
+        is_met = text in accepted if accepted else values[0] not in ("", [], {})
+        return is_met, f"{path} is {text}"
 
     return Goal(f"has {path}" + (f"={expected}" if expected is not None else ""), judge)
 
 
 def _remains(obj: Object) -> str:
+    """Describes why an object still exists."""
     finalizers = ", ".join(obj["metadata"].get("finalizers") or [])
     if not obj["metadata"].get("deletionTimestamp"):
         return "it exists, and its deletion was not requested"
@@ -239,6 +245,7 @@ def readiness(obj: Object) -> Judgement:
     names = [name for name in ("Ready", "Available") if condition(obj, name)]
     if names:
         return _conditional(names[0], "True").judge(obj)
+    # Any other built-in kind, such as a ConfigMap, is ready as soon as it exists.
     if group in _BUILT_IN or "." not in group.removesuffix(".k8s.io"):
         return True, "it exists"
 

@@ -58,8 +58,9 @@ def last_lines(
 
     masks = Masks()
     try:
-        objects = [client.resource("v1", kind).list(namespace) for kind in ("Secret", "ConfigMap")]
-        masks.learn(objects[0], objects[1], [chosen])
+        secrets = client.resource("v1", "Secret").list(namespace)
+        config_maps = client.resource("v1", "ConfigMap").list(namespace)
+        masks.learn(secrets, config_maps, [chosen])
         lines = masks.text(read(client, chosen, container, tailLines=TAIL)).splitlines()
     except NodesSimulated:
         return [f"{pod} is on a simulated node and has no log"]

@@ -41,6 +41,7 @@ _REFUSED = re.compile(
     re.IGNORECASE,
 )
 """Matches a registry's response that the image does not exist or requires authentication."""
+# Matches the runtime's error for a command that cannot be executed.
 _UNSTARTABLE = re.compile(
     r"executable file not found|no such file or directory|permission denied|exec format error"
 )
@@ -216,7 +217,11 @@ def in_crash_loop(status: Mapping[str, Any]) -> bool:
     crashes = [
         seconds_of(end["finishedAt"]) for end in ends if end.get("finishedAt") and _is_crash(end)
     ]
-    return len(crashes) == 2 and crashes[0] - crashes[1] < BACK_OFF_RESET
+    if len(crashes) < 2:
+        return False
+
+    latest, previous = crashes
+    return latest - previous < BACK_OFF_RESET
 
 
 def _is_crash(terminated: Mapping[str, Any]) -> bool:
@@ -289,6 +294,9 @@ def _has_tag_latest(image: str) -> bool:
 def _unschedulable(
     pod: Object, scheduled: Mapping[str, Any], neighbours: list[Object], events: list[Object]
 ) -> Failure:
+    """Returns the failure of a pod without a node. It is not permanent while a node or a volume may
+    still appear, or a terminating pod may make room.
+    """
     message = str(scheduled.get("message", ""))
     transient = any(_last_event(events, pod, reason) for reason in _SCALING) or any(
         part in message

@@ -27,6 +27,7 @@ def containers(value: Any) -> Iterator[dict[str, Any]]:
 
 
 def named_in(manifests: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Returns the images that the manifests name, each once."""
     return list(
         dict.fromkeys(
             c["image"] for manifest in manifests for c in containers(manifest.get("spec"))

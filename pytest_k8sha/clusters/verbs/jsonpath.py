@@ -6,6 +6,7 @@ import re
 from typing import Any
 
 _KEY = r"(?:\\.|[\w/-])+"
+# One step of a path: .status, [0], [*], ['a.b'], or a filter such as [?(@.type=="Ready")].
 _STEP = (
     rf"\.(?P<key>{_KEY})"
     r"|\.?\[(?:(?P<index>-?\d+)|(?P<all>\*)|'(?P<quoted>[^']+)'"
@@ -51,6 +52,9 @@ def _children(step: re.Match[str], value: Any) -> list[Any]:
 
 
 def _passes(step: re.Match[str], item: Any) -> bool:
+    """Whether a list item passes a filter. A filter without an operator needs only the field to
+    exist.
+    """
     fields = find(step["field"], item)
     if not (fields and step["operator"]):
         return bool(fields)

@@ -94,7 +94,7 @@ class PortForward:
         """Relays the data. Returns False if the pod refused the connection and it is safe to retry."""
         answered = False
         ended = None
-        ends: list[Any] = [forward, caller]
+        sockets: list[Any] = [forward, caller]
         try:
             if sent:
                 forward.write(0, bytes(sent))
@@ -112,7 +112,7 @@ class PortForward:
                 if not forward.is_open:
                     return True
 
-                ready = select.select(ends, [], [], _LINGER if ended else None)[0]
+                ready = select.select(sockets, [], [], _LINGER if ended else None)[0]
                 if caller in ready:
                     data = caller.recv(_CHUNK)
                     if data:
@@ -121,7 +121,7 @@ class PortForward:
                             sent += data
                     else:
                         ended = True
-                        ends.remove(caller)
+                        sockets.remove(caller)
                 elif not ready:
                     return True
         except Exception:  # noqa: BLE001 - whatever the WebSocket library raises, it is the end

@@ -34,10 +34,10 @@ class ObjectName:
         """``reference`` is TYPE/NAME, or an object as `apply` returns it. Raises `UsageError`."""
         if not isinstance(reference, str):
             ref = ObjectRef.of(dict(reference))
-            version, slash, _ = ref.api_version.rpartition("/")
+            group, slash, _ = ref.api_version.rpartition("/")
             return cls(
                 client,
-                f"{ref.kind}.{version}" if slash else ref.kind,
+                f"{ref.kind}.{group}" if slash else ref.kind,
                 ref.name,
                 ref.namespace or namespace,
             )
@@ -70,7 +70,7 @@ class ObjectName:
 
     @property
     def resource(self) -> Resource:
-        """Raises `KindNotServed`."""
+        """The operations on the object's kind. Raises `KindNotServed`."""
         kind = resolve(self.client, self.kind)
         return self.client.resource(kind.api_version, kind.kind)
 

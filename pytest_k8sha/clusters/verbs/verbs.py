@@ -92,6 +92,9 @@ class Verbs:
         return AppliedObjects()
 
     def _target(self, reference: Reference, namespace: str) -> ObjectName:
+        """Resolves a reference, by default in the test's namespace, and reports a namespace of the
+        run as used.
+        """
         target = ObjectName.parse(self.client, reference, namespace)
         if not target.namespace and target.namespaced:
             target = ObjectName.parse(self.client, reference, self.namespace)
@@ -320,6 +323,9 @@ class Verbs:
         return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
+        """Returns a function that opens a port-forward to the pod that currently serves the
+        object's port.
+        """
         # A wrong port is reported before anything is sent.
         endpoint(self.client, target.get(), port)
 

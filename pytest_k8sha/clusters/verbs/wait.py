@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
+# Seconds for which a workload without readiness probes must stay ready.
 STEADY = 2.0
 WITH_PODS = frozenset({"Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Pod"})
 RECENT = 10.0
@@ -82,6 +83,7 @@ class Wait:
         ).obj
 
     def _look(self) -> Look:
+        """Reads and judges the object once. Raises `WaitFailed` if a failure has become permanent."""
         try:
             obj = self.target.find()
         except KindNotServed:
@@ -121,6 +123,7 @@ class Wait:
         return any(_just_started_without_probe(pod) for pod in current_pods(self.client, obj))
 
     def _end_if_certain(self, look: Look) -> None:
+        """Raises `WaitFailed` if a failure has lasted without a break for as long as its timeout."""
         now = clock.now()
         lasting = {(f.subject, f.remedy): f for f in look.failures}
         self._since = {key: self._since.get(key, now) for key in lasting}
@@ -192,11 +195,10 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
 def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     """Describes a failed Job. The log of its last pod has the cause."""
     pods = pods_of(client, job)
-    pod, container = (
-        (pods[0]["metadata"]["name"], pods[0]["spec"]["containers"][0]["name"])
-        if pods
-        else ("", "")
-    )
+    pod = container = ""
+    if pods:
+        pod = pods[0]["metadata"]["name"]
+        container = pods[0]["spec"]["containers"][0]["name"]
     subject = f"Job {job['metadata']['name']}"
     remedy = "the log has the cause"
     reason = str(ended.get("reason", "Failed"))

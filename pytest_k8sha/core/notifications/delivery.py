@@ -33,8 +33,11 @@ MAX_BYTES = {"slack": 4000, "dingtalk": 4000, "wecom": 2048}
 
 @dataclass(frozen=True)
 class Notification:
-    """``event`` is start, abort, verdict, overdue or another word. ``text`` is plain, with the most important lines
-    first. Only a webhook gets ``data``, which is JSON."""
+    """A message to the receivers.
+
+    ``event`` is start, abort, verdict, overdue or another word. ``text`` is plain, with the most
+    important lines first. Only a webhook gets ``data``, which is JSON.
+    """
 
     event: str
     title: str
@@ -73,8 +76,10 @@ def send(
     timeout: float = TIMEOUT,
     redactor: Redactor | None = None,
 ) -> list[Delivery]:
-    """One attempt for each receiver, ``timeout`` seconds for all. ``redactor`` knows the secrets of the run, and learns
-    those of the receivers."""
+    """Sends the redacted notification to each receiver once, within ``timeout`` seconds for all.
+
+    ``redactor`` knows the secrets of the run, and learns those of the receivers.
+    """
     redactor = redactor or Redactor()
     for receiver in receivers:
         for secret in receiver.secrets:
@@ -91,11 +96,10 @@ def send(
     deliveries = []
     for index, receiver in enumerate(receivers):
         error = outcomes.get(str(index), TimeoutError(f"timed out after {timeout:g} s"))
-        reason = (
-            ""
-            if error is None
-            else " ".join(redactor.text(str(error)).split())[:300] or type(error).__name__
-        )
+        reason = ""
+        if error is not None:
+            message = " ".join(redactor.text(str(error)).split())
+            reason = message[:300] or type(error).__name__
         deliveries.append(Delivery(str(receiver), reason))
     return deliveries
 
@@ -122,6 +126,7 @@ def _post(receiver: Receiver, notification: Notification, timeout: float) -> Non
         login = unquote(f"{url.username}:{url.password or ''}")
         headers["Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
 
+    # The fragment holds the secret with which DingTalk wants each request signed.
     if receiver.kind == "dingtalk" and url.fragment:
         timestamp = round(clock.epoch() * 1000)
         digest = hmac.digest(
@@ -159,7 +164,8 @@ def _errcode(answer: str) -> Any:
 
 def _mail(receiver: Receiver, notification: Notification, timeout: float) -> None:
     """Sends an e-mail, with STARTTLS if the server offers it. A password is sent only over TLS."""
-    url, (sender,) = receiver.url, receiver.mailboxes("from")
+    url = receiver.url
+    (sender,) = receiver.mailboxes("from")
     message = EmailMessage()
     message["Subject"] = " ".join(notification.title.split())
     message["From"], message["To"] = sender, ", ".join(receiver.mailboxes("to"))

@@ -28,7 +28,7 @@ _MAILBOX = re.compile(r"[^\s@<>,]+@[^\s@<>,]+")
 
 @dataclass(frozen=True)
 class Receiver:
-    """``kind`` is slack, dingtalk, wecom, webhook or email."""
+    """A destination of notifications. ``kind`` is slack, dingtalk, wecom, webhook or email."""
 
     kind: str
     url: SplitResult = field(repr=False)
@@ -119,6 +119,7 @@ def _read(path: Path) -> str:
 
 
 def _parse(text: str, source: str) -> Receiver:
+    """Parses the URL of a receiver. Errors name it as ``source``, and never show it."""
     invalid = UsageError(
         f"{source} is not a valid notification URL (it is not shown, since it may hold a token)",
         allowed=[*FORMS, "env:NAME", "file:PATH"],

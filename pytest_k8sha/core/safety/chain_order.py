@@ -67,6 +67,7 @@ def _foreign(links: list[Link]) -> set[int]:
 
 
 def _moves(in_file: list[Link], in_order: list[Link]) -> list[tuple[int, str]]:
+    """Reports two swapped lines, or else each line that follows one which was written later."""
     displaced = [
         actual for actual, expected in zip(in_file, in_order, strict=True) if actual is not expected
     ]
@@ -83,6 +84,9 @@ def _moves(in_file: list[Link], in_order: list[Link]) -> list[tuple[int, str]]:
 
 
 def _gaps(in_order: list[Link], reported: list[int]) -> list[tuple[int, str]]:
+    """Reports removed lines and broken links. ``reported`` has the numbers of damaged and inserted
+    lines, sorted.
+    """
     messages = []
     for before, link in pairwise([_START, *in_order]):
         missing = link.seq - before.seq - 1

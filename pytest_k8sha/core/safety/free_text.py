@@ -17,6 +17,7 @@ SENSITIVE = re.compile(
     re.IGNORECASE,
 )
 """Matches the name of a flag, field or annotation whose value is never kept, however harmless it looks."""
+# A boolean, a small number with an optional unit ("30s", "512Mi"), or the empty string.
 HARMLESS = re.compile(
     r"(?i:true|false|enabled|disabled|yes|no|on|off)|-?\d{1,5}(\.\d{1,3})?(%|ms|[smhd]|[KMGT]i?)?|"
 )
@@ -37,6 +38,7 @@ _REFERENCE = (
     r"|(?:requests\.|limits\.)?(?:cpu|memory|pods|storage)=\d{1,5}(?:m|[kKMGT]i?)?\b"
 )
 """The phrases in which Kubernetes names an object, an image or a quota."""
+# One part of a message: a `_REFERENCE`, a quoted text, or a word.
 _PART = re.compile(
     rf"(?P<reference>{_REFERENCE})|(?P<quote>[\"'`])(?P<quoted>(?:\\.|.)*?)(?:(?P=quote)(?!\w)|$)"
     r"|(?P<word>[^\s(),;:](?:\S*[^\s),;:.])?)"
@@ -79,6 +81,7 @@ def origin_of(url: str) -> tuple[str, str] | None:
 
 
 def _path(text: str) -> str:
+    """Masks what follows the host of a URL, or the query of a path."""
     origin = origin_of(text)
     if origin:
         if origin[0] == text:

@@ -265,6 +265,9 @@ class Guard:
         return {**body, "metadata": meta}
 
     def _is_own(self, method: str, target: Target) -> bool:
+        """Whether a request concerns only what this run has created, or creates an `OWNABLE`
+        object.
+        """
         kind = (target.group, target.resource)
         if target.namespace:
             key = (*kind, f"{target.namespace}/{target.name}")

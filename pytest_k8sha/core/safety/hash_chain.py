@@ -227,6 +227,7 @@ class Record:
         self.close()
 
     def _write(self, text: bytes) -> None:
+        """Appends one whole line. If that fails, removes the part that was written."""
         size = os.fstat(self._fd).st_size
         try:
             written = os.write(self._fd, text)
@@ -451,6 +452,7 @@ def verify(
             del open_runs[-1:]
             running = False
         elif kind in DRILL_KINDS:
+            # Names the drill of the current run, or opens a run if there is none.
             open_runs[-1:] = [str(data.get("drill"))]
             if kind == "drill.end":
                 ended_drills.add(open_runs[-1])
@@ -469,7 +471,10 @@ def verify(
 def _anchor_problems(
     reader: Reader, head: str | None, length: int | None, head_line: int
 ) -> Iterator[Problem]:
-    """``head_line`` is the line that has the expected head, or 0."""
+    """Yields how the record differs from the expected head and length.
+
+    ``head_line`` is the line that has the expected head, or 0.
+    """
     if length is not None and length != reader.length:
         yield Problem(0, "anchor", f"the record has {reader.length} lines, expected {length}")
     if head is None or head == reader.head:

@@ -21,7 +21,9 @@ class Lines:
         self._torn = size > 0 and os.pread(self.fd, 1, size - 1) != b"\n"
 
     def add(self, lines: Iterable[Mapping[str, Any]], *, durable: bool = True) -> None:
-        """``durable``: they are on the disk when this returns."""
+        """Appends one line for each mapping. With ``durable``, they are on the disk when this
+        returns.
+        """
         text = "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
         rest = ("\n" * self._torn + text).encode()
         self._torn = True
@@ -34,7 +36,7 @@ class Lines:
         self._torn = False
 
     def close(self) -> None:
-        """Idempotent."""
+        """Closes the file. Idempotent."""
         if self.fd >= 0:
             os.close(self.fd)
             self.fd = -1

@@ -30,6 +30,8 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
+# What orjson writes unlike RFC 8785: 1.0, 1e21, and (in the order of keys) characters beyond
+# U+FFFF.
 _WHOLE_FLOAT = re.compile(rb"\.0[,}\]]")
 _EXPONENT = re.compile(rb"e(?<=\de)[+-]?\d+[,}\]]")
 _ASTRAL = re.compile(rb"[\xf0-\xf4]")
@@ -91,8 +93,11 @@ def canonical(raw: bytes, line: Line) -> bool:
 
 
 def _canonical_form(content: dict[str, Any]) -> bytes:
-    """The much faster orjson writes the bytes of RFC 8785, except for whole floats, exponents, and the order of keys
-    with characters beyond U+FFFF. Its result is used only if it has none of these."""
+    """Returns the content in the form of RFC 8785.
+
+    The much faster orjson writes the same bytes, except for whole floats, exponents, and the order
+    of keys with characters beyond U+FFFF. Its result is used only if it has none of these.
+    """
     from pytest_k8sha.core import fast_json
 
     raw = fast_json.sorted_dumps(content)

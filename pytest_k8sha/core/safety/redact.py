@@ -33,6 +33,7 @@ _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 # A quote as it is, or escaped, as in a JSON text inside a JSON text.
 _Q = r"""\\{0,8}["']"""
+# What stands between a name and its value: ":" or "=", with the quotes of either.
 _IS = rf"(?:{_Q})?\s*[:=]\s*(?:{_Q})?"
 _SHORT_FIELDS = r"(?:client-key-data|password|passwd|passphrase)"
 _LONG_FIELDS = (
@@ -95,6 +96,7 @@ _PATTERNS = (
     ),
 )
 """A hint, a pattern and its replacement. Every match has the hint in lower case, which is much faster to search for."""
+# A text without any of these is not searched with the patterns.
 _HINT = re.compile(r"ls0tls1|eyj|bearer|author|://|pass[wp]|token|secret|key|, got &|patch: ")
 _IS_SECRET = re.compile(r"\bkind" + _Q + r"?\s*:\s*" + _Q + r"?Secret(?:List)?\b")
 _SECRET_JSON = re.compile(rf"(?:{_Q}|\b)(?:data|stringData)(?:{_Q})?\s*:\s*\{{")
@@ -189,6 +191,7 @@ class Redactor:
         return value
 
     def _known_out(self, value: str) -> str:
+        """Masks the known secrets, and repeats that if a mask and its neighbours form another one."""
         secrets = self._known
         for _ in range(3):
             before = value
@@ -228,6 +231,9 @@ class Redactor:
         return clean
 
     def _object(self, value: dict[str, Any], *, in_secret: bool) -> dict[str, Any]:
+        """Redacts a JSON object: the data of a Secret, the fields that hold credentials, and every
+        text.
+        """
         kind = value.get("kind")
         # The items of a SecretList carry no kind of their own.
         is_secret = kind == "Secret" or (in_secret and "metadata" in value)

@@ -90,6 +90,9 @@ class OutputMask:
 
 
 def _looks_like_credential(key: str, text: str) -> bool:
+    """Whether one line of text is unlike a name, or is long, not only letters, and under a key like
+    ``password``.
+    """
     if len(text) < MIN_SECRET or "\n" in text:
         return False
     return not _NAME.fullmatch(text) or (

@@ -76,6 +76,7 @@ def round_trip(text: str) -> YAML:
     yaml.preserve_quotes = True
     yaml.composer.warn_double_anchors = False
     yaml.width = 1_000_000
+    # Measure how far the first list and the first nested mapping are indented below their keys.
     skipped = r":[ \t]*(?:#.*)?\n(?:[ \t]*(?:#.*)?\n)*"
     item = re.search(rf"^( *)[^\s#-].*?{skipped}( *)- ", text, re.MULTILINE)
     key = re.search(rf"^( *)[^\s#-].*?{skipped}( +)[^\s#-]", text, re.MULTILINE)
@@ -86,6 +87,7 @@ def round_trip(text: str) -> YAML:
 
 
 def dumped(yaml: YAML, data: Any) -> str:
+    """Returns the text that a writer from `round_trip` produces for the data."""
     stream = io.StringIO()
     yaml.dump(data, stream)
     return stream.getvalue()

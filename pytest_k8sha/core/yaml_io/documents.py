@@ -33,6 +33,7 @@ class Document:
     """The line to report for a missing top-level key."""
 
     def report(self, field: Field, message: str) -> None:
+        """Adds an error with the line of its field."""
         line = line_of(self.lines, self.data, field) or self.default_line
         self.problems.append(FileProblem(str(self.path), line, ".".join(map(str, field)), message))
 

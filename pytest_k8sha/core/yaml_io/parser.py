@@ -119,8 +119,14 @@ def unchecked_events(text: str) -> Iterator[Any]:
 
 
 def _limited(source: Iterator[Any]) -> Iterator[Any]:
-    # values, characters and levels of the node; empty until the node ends.
+    """Passes the events on, and raises `YamlLimitExceeded` if they nest too deeply or aliases
+    expand too far.
+
+    It expands no alias. It counts what each anchored node contains, and adds that for each alias.
+    """
+    # The values, characters and levels of each anchored node; empty until the node ends.
     anchors: dict[str, list[int]] = {}
+    # For each open mapping or list: its entry in `anchors`, and the three counts at its start.
     parents: list[tuple[list[int] | None, int, int, int]] = []
     values = size = deepest = aliased_values = aliased_size = 0
     for event in source:
@@ -159,6 +165,7 @@ def _limited(source: Iterator[Any]) -> Iterator[Any]:
 
 
 def _target(anchors: dict[str, list[int]], alias: AliasEvent) -> list[int]:
+    """Returns the values, characters and levels of the node that an alias refers to."""
     totals = anchors.get(str(alias.anchor))
     if totals is None:
         raise InvalidYaml(
@@ -188,6 +195,9 @@ def _check_expansion(alias: AliasEvent, values: int, size: int, depth: int) -> N
 
 
 def _syntax_error(error: Exception, text: str) -> InvalidYaml:
+    """Converts an error of PyYAML to one that does not quote the text, with a hint for common
+    mistakes.
+    """
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         match = _UNPRINTABLE.search(text)

@@ -63,7 +63,12 @@ _new = object.__new__
 
 
 class Node:
-    """A value in a manifest: a mapping of names to nodes, a list of nodes, or a scalar."""
+    """A value in a manifest: a mapping of names to nodes, a list of nodes, or a scalar.
+
+    ``field`` is its path, such as ``spec.containers[0].image``. ``line``, ``column`` and ``end``
+    count from 0, and ``key`` has the start and the end of its key. ``flow`` is true for ``{…}`` and
+    ``[…]``. A scalar has its text in ``raw``, and its quote or block character in ``style``.
+    """
 
     __slots__ = ("column", "end", "field", "flow", "key", "line", "raw", "style", "value")
 
@@ -209,12 +214,12 @@ class Document:
 def parse(text: str) -> tuple[list[Document], list[Mistake]]:
     """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value."""
     if "\\u" in text and text.lstrip().startswith("{"):
-        # equally long, so columns stay the same.
+        # The replacement is equally long, so columns stay the same.
         text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)
 
     builder = _Builder(expands_aliases=False)
     try:
-        # few texts have an alias or an error.
+        # Try the fast parser first: few texts have an alias or an error.
         with suppress(yaml.YAMLError, ValueError, OverflowError):
             builder.build(unchecked_events(text))
             return builder.documents, builder.mistakes
@@ -412,6 +417,9 @@ _cached_scalar = lru_cache(maxsize=1024)(scalar)
 
 
 def _other_int(raw: str) -> int:
+    """Converts a hexadecimal, binary or octal integer. A leading zero alone means octal, as in
+    0644.
+    """
     body = raw.lstrip("+-")
     prefixed = body[1:2].lower() in {"x", "b", "o"}
     number = int(body, 0) if prefixed else int(body, 8)

@@ -48,8 +48,11 @@ class Lines(dict[int, dict[Any, int]]):
 
 
 class Builder:
-    """``documents`` has those before the first error. ``duplicates`` has each repeated key with its line and the line
-    of its first use."""
+    """Builds the values of a YAML text from its events.
+
+    ``documents`` has those before the first error. ``duplicates`` has each repeated key with its
+    line and the line of its first use.
+    """
 
     def __init__(self, scalars: Scalars = "kubernetes") -> None:
         self._scalars = scalars
@@ -76,6 +79,9 @@ class Builder:
         return self.documents
 
     def _value(self, event: Any, events: Iterator[Any], *, key: bool = False) -> Any:
+        """Builds the value that begins with ``event``. ``key`` says that it is the key of a
+        mapping.
+        """
         kind = type(event)
         if kind is ScalarEvent:
             if key and event.value == "<<" and event.implicit[0]:
@@ -104,6 +110,7 @@ class Builder:
         return value
 
     def _note_spelling(self, container: Any, key: Any, event: Any) -> None:
+        """Remembers the text of a boolean or a number that may have been meant as a string."""
         if isinstance(container[key], int | float):
             event = (
                 self._anchored_scalars[str(event.anchor)] if type(event) is AliasEvent else event
@@ -113,7 +120,9 @@ class Builder:
                 self.lines.values_as_written.append((container, key, event.value))
 
     def _merge(self, mapping: dict[Any, Any], sources: list[dict[Any, Any]]) -> None:
-        """The mapping's own keys win over merged ones, and an earlier source over a later one."""
+        """Applies a merge key. The mapping's own keys win over merged ones, and an earlier source
+        over a later one.
+        """
         explicit = dict(mapping)
         mapping.clear()
         origins = {key: source for source in reversed(sources) for key in source}
@@ -169,6 +178,7 @@ class Builder:
         return self._plain[text]
 
     def _resolve(self, event: Any) -> Any:
+        """Returns the value of a scalar without quotes or a tag, as `Scalars` describes."""
         text = event.value
         name = self._constructor.resolve(yaml.ScalarNode, text, (True, False)).removeprefix(_TAG)
         name = "int" if _OCTAL.fullmatch(text) else name
@@ -187,6 +197,7 @@ class Builder:
         return value
 
     def _convert(self, name: str, event: Any) -> Any:
+        """Converts a scalar to the YAML type ``name``, such as int."""
         if name in {"str", "timestamp", "value"} or (
             name in {"int", "float"} and ":" in event.value
         ):

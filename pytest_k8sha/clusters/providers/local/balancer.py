@@ -40,6 +40,7 @@ class Balancer:
         return sorted(self._healthy)
 
     def mark(self, member: int, *, healthy: bool) -> None:
+        """Sets the health of the member at this port. An unhealthy one loses its connections."""
         if healthy:
             self._healthy.add(member)
             return

@@ -100,7 +100,7 @@ class Builder:
                 )
                 return module, packages, ""
             case "kwok":
-                # nothing is written there.
+                # Built in Go's module cache, to which the build writes nothing.
                 published = self._module(f"{_KWOK}@v{family.version}")["Dir"]
                 return Path(published), [f"{_KWOK}/cmd/kwok"], ""
             case _:
@@ -111,6 +111,7 @@ class Builder:
     def _compile(
         self, family: Family, module: Path, packages: list[str], flags: str, output: Path
     ) -> None:
+        """Builds the packages into ``output``, and reports how many are compiled."""
         # Those that an earlier build compiled are not counted, nor are they among the names that -v writes.
         build_flags = _PLAIN if family.name == "kwok" else ()
         stale = [
@@ -140,6 +141,9 @@ class Builder:
         self._run(module, arguments, _BUILD_TIMEOUT, report)
 
     def _kubernetes(self, version: str, module: Path) -> None:
+        """Writes a Go module that requires Kubernetes, and pins its staging modules to the matching
+        version.
+        """
         self._progress(f"Kubernetes {version}: fetching its modules")
         source = Path(self._module(f"k8s.io/kubernetes@v{version}")["GoMod"]).read_text()
         lines = [
@@ -161,6 +165,7 @@ class Builder:
         self._run(module, ["mod", "tidy"], _FETCH_TIMEOUT)
 
     def _etcd(self, version: str, module: Path) -> None:
+        """Writes a Go module that requires etcd and its tools."""
         (module / "go.mod").write_text("module k8sha/etcd\n\ngo 1.24\n")
         modules = [
             f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")
@@ -182,6 +187,9 @@ class Builder:
         return module
 
     def _module(self, module: str) -> Mapping[str, str]:
+        """Downloads a Go module, and returns Go's description of it, with the paths ``Dir`` and
+        ``GoMod``.
+        """
         self._folder.mkdir(parents=True, exist_ok=True)
         return dict(
             json.loads(
@@ -199,6 +207,7 @@ class Builder:
 
 
 def _stamps(version: str) -> str:
+    """Returns the linker flags that set the version which a Kubernetes program reports."""
     stamps = {"gitVersion": f"v{version}", "gitMajor": "1", "gitMinor": version.split(".")[1]}
     stamps |= {"gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z"}
     return " ".join(f"-X {_STAMP}.{key}={value}" for key, value in stamps.items())

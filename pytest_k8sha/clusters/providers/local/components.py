@@ -34,6 +34,7 @@ class Family:
     exact: bool = False
 
     def takes(self, version: str) -> bool:
+        """Whether a version that was found or installed is accepted."""
         if self.exact:
             return version == self.version
         return (
@@ -47,11 +48,11 @@ class Family:
         return parts(version)[0] == parts(self.version)[0]
 
     def pinned(self, version: str) -> Family:
-        """Just this version."""
+        """Returns the family with exactly this version."""
         return replace(self, version=version, exact=True)
 
     def only(self, program: str) -> Family:
-        """One program, whatever the others are."""
+        """Returns the family with only this program."""
         return replace(self, programs=(program,))
 
     @property

@@ -32,12 +32,9 @@ def install(tool: Path, family: Family, scratch: Path, pace: ProgressReporter) -
     if tool.name == "pixi":
         # pixi has only project and cached environments; `exec` uses a cached one.
         arguments = ["exec", "-c", CHANNEL, "-s", package, "printenv", "CONDA_PREFIX"]
-        return (
-            Path(
-                processes.run([tool, *arguments], timeout=_TIMEOUT).stdout.strip().splitlines()[-1]
-            )
-            / "bin"
-        )
+        output = processes.run([tool, *arguments], timeout=_TIMEOUT).stdout
+        prefix = output.strip().splitlines()[-1]
+        return Path(prefix) / "bin"
 
     environment = scratch / "env"
     arguments = [

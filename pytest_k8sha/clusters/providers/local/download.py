@@ -40,6 +40,7 @@ _RETRY_AFTER = 0.5
 _BLOCK = 1 << 20
 _SHA256 = re.compile(r"\b[0-9a-f]{64}\b")
 _DESCRIPTIONS = "https://api.github.com/repos"
+# The bytes that must stay free after a download.
 _SPARE = 64 * 1024 * 1024
 _KWOK_SHA256 = {
     ("0.7.0", "linux", "amd64"): "56ca852c4aa5851b44e99019214942ec55c6b6c25cbf85bea91019c1931b3415",
@@ -154,6 +155,7 @@ def fetch(release: Release, target: Path, progress: Progress) -> None:
 
 
 def _checksum(release: Release) -> str:
+    """Returns the SHA-256 that is published or pinned for a file. Raises `Unreachable`."""
     if not release.sums:
         _text(release.url, 1)  # fails quickly if the host is unreachable
         return release.sha256
@@ -167,8 +169,10 @@ def _checksum(release: Release) -> str:
 
     name = release.url.rpartition("/")[2]
     lines = text.strip().splitlines()
+    # A list such as SHA256SUMS has one line for each file.
     if len(lines) > 1:
         lines = [line for line in lines if line.rstrip().endswith(name)]
+    # GitHub's description of a release.
     if text.startswith("{"):
         try:
             assets = json.loads(text).get("assets") or []

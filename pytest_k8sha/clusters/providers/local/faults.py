@@ -81,7 +81,9 @@ class LocalFaults:
         self._nodes.heartbeat(node, on=True)
 
     def stop_kubelet(self, node: str) -> None:
-        """As a node without heartbeat: a simulated node has no containers that could go on."""
+        """Stops the heartbeat, which is the same here: a simulated node has no containers that
+        could keep running.
+        """
         self.stop_heartbeat(node)
 
     def start_kubelet(self, node: str) -> None:
@@ -104,10 +106,10 @@ class LocalFaults:
 
     def kill(self, component: str, member: int = 0) -> tuple[float, float] | None:
         for program in self._order("kill", component, member)["programs"]:
-            if (program["component"], program["member"]) == (component, member) and program[
-                "killed"
-            ]:
-                return program["killed"][0], program["killed"][1]
+            is_target = (program["component"], program["member"]) == (component, member)
+            if is_target and program["killed"]:
+                before, after = program["killed"]
+                return before, after
         return None
 
     def start(self, component: str, member: int = 0) -> None:

@@ -67,4 +67,5 @@ class Prober:
 
     def close(self) -> None:
         while self._kept:
-            self._kept.popitem()[1][1].transport.abort()
+            _, (_, writer) = self._kept.popitem()
+            writer.transport.abort()

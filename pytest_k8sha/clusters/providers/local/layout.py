@@ -125,6 +125,9 @@ class Layout:
 
 
 def ports_needed(members: int, *, links: bool = False) -> int:
+    """Returns the number of ports of a cluster. Several members need one more, for their load
+    balancer.
+    """
     each = _ports_of_one(links=links)
     return each if members == 1 else 1 + each * members
 

@@ -153,6 +153,9 @@ class Links:
     async def _peer(
         self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
+        """Serves a CONNECT request of member ``index``'s etcd. Only its peers are allowed as
+        targets.
+        """
         head = await reader.readuntil(b"\r\n\r\n")
         method, _, rest = head.decode("latin-1").partition(" ")
         host, _, port = rest.partition(" ")[0].rpartition(":")
@@ -174,6 +177,7 @@ class Links:
     async def _store(
         self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
+        """Forwards a connection from member ``index``'s API server to its etcd."""
         directions = self._stores[index]
         await directions[0].open.wait()
         await join(reader, writer, self._ends[index].client, directions)
@@ -211,6 +215,7 @@ Pieces = asyncio.Queue[tuple[float, bytes | OSError]]
 
 
 async def _take(reader: asyncio.StreamReader, direction: LinkDirection, pieces: Pieces) -> None:
+    """Reads one direction into the queue, until its end or an error."""
     data = b" "
     while data:
         try:
@@ -222,6 +227,7 @@ async def _take(reader: asyncio.StreamReader, direction: LinkDirection, pieces: 
 
 
 async def _give(writer: asyncio.StreamWriter, direction: LinkDirection, pieces: Pieces) -> None:
+    """Writes each queued chunk once it is due and the link is not cut."""
     while True:
         due, piece = await pieces.get()
         late = due - clock.now()

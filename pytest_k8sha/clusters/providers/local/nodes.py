@@ -87,9 +87,8 @@ class Nodes:
         """Every node that was silenced reports again."""
 
         def resume() -> bool:
-            for node in self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")[
-                "items"
-            ]:
+            stopped = self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")
+            for node in stopped["items"]:
                 with ApiError.suppress(404):  # it was deleted meanwhile
                     self.heartbeat(node["metadata"]["name"], on=True)
             return True

@@ -93,6 +93,7 @@ def _candidates(folder: Path) -> list[int]:
 
 
 def _take(hold: Hold, port: int) -> bool:
+    """Adds a port to the hold if no other cluster holds it and it is free. Returns whether it did."""
     path = hold.folder / f"{port}.lock"
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     if _locked(fd, path):
@@ -106,6 +107,7 @@ def _take(hold: Hold, port: int) -> bool:
 
 
 def _locked(fd: int, path: Path) -> bool:
+    """Locks an open file. False if another process has it, or if ``path`` has become another file."""
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         return os.fstat(fd).st_ino == path.stat().st_ino

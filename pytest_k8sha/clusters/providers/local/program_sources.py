@@ -36,7 +36,9 @@ class Versions:
         self._memory = memory
 
     def of(self, path: Path) -> str:
-        """Raises `ProgramUnavailable` for a program that does not run or does not report its version."""
+        """Returns a program's version. Raises `ProgramUnavailable` if it does not run or does not
+        report one.
+        """
         stat = path.stat()
         stamp = f"{path.resolve()}:{stat.st_size}:{stat.st_mtime_ns}"
         versions = self._read()
@@ -163,6 +165,7 @@ class ProgramSources:
         return family
 
     def _install(self, client: Path, family: Family) -> Family:
+        """Installs a family from conda-forge, and copies its programs into the cache."""
         scratch = self.settings.cache / "src" / f"{conda.CHANNEL}-{family.name}{family.range}"
         pace = ProgressReporter(
             self.progress, f"{family.name} from {conda.CHANNEL}", usual=conda.SECONDS

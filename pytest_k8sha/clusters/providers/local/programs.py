@@ -109,7 +109,7 @@ class Finder:
         replace(self, store=STORE_TOOLS).all()
 
     def get(self, name: str) -> InstalledProgram:
-        """One program, whatever the others are."""
+        """Returns one program, whatever the versions of the others are. Installs it if necessary."""
         return self.look(name) or self._install(self.family(name).only(name))[name]
 
     def ensure(self, family: Family) -> None:
@@ -128,6 +128,7 @@ class Finder:
         return STORE_TOOLS
 
     def wanted(self, name: str) -> str:
+        """Returns the version of a program that would be downloaded or built."""
         return self.family(name).version
 
     def cached(self, name: str) -> Path:
@@ -172,6 +173,9 @@ class Finder:
         return candidates
 
     def _search_paths(self, name: str, family: Family) -> Iterator[tuple[Path, str, bool]]:
+        """Yields each place that has the program, with its source and whether the user named its
+        folder.
+        """
         folders = {
             "K8SHA_BIN_DIR": self.settings.bin_dir,
             "KUBEBUILDER_ASSETS": self.settings.kubebuilder_assets,
@@ -250,7 +254,7 @@ class EtcdTools:
     progress: Progress = lambda _: None
 
     def program(self, name: str) -> Path:
-        """Raises `ProgramUnavailable`."""
+        """Returns the path of a program, and installs it if necessary. Raises `ProgramUnavailable`."""
         return self._installed(name).path
 
     def version(self, name: str) -> tuple[int, ...]:

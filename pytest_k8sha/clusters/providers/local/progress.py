@@ -30,6 +30,7 @@ class ProgressReporter:
         return self._clock.spent
 
     def passes(self) -> None:
+        """Reports the time spent, if a report is due."""
         if self._due():
             usual = f" of about {span(self._usual)}" if self._usual > self.spent else ""
             self._progress(f"{self._what}: {span(self.spent)}{usual}")

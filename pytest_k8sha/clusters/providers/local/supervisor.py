@@ -73,13 +73,14 @@ class Supervisor:
         self._served = self._members[: plan["served"]]
         self._balancer = Balancer(plan["stable"], self._served) if len(self._members) > 1 else None
         self._links = Links(plan["links"]) if plan["links"] else None
-        # By each API server, while the cluster starts.
+        # Why each API server, by port, is not ready during the start; empty once it is.
         self._readiness = dict.fromkeys(self._members, "not probed yet")
         self._ended: dict[int, float] = {}  # when the API server at this port ended last
         self._has_clients = False
         self._failure = ""
         self._kept = False
         self._pidfd: int | None = None
+        # These mean: the start has succeeded or failed; the cluster is to end; it has ended.
         self._settled = asyncio.Event()
         self._down = asyncio.Event()
         self._gone = asyncio.Event()
@@ -121,11 +122,13 @@ class Supervisor:
         await asyncio.sleep(0.05)
 
     def _begin(self, *components: str, member: int | None = None) -> None:
+        """Starts these components, on one member or on all."""
         for child in self._children:
             if child.component in components and member in {None, child.member}:
                 child.start()
 
     async def _bring_up(self) -> None:
+        """Probes the API servers until all are ready, and starts their clients meanwhile."""
         deadline = clock.Deadline(self._plan["start_timeout"])
         problems = self._readiness
         try:
@@ -158,7 +161,7 @@ class Supervisor:
     def _begin_others(self) -> None:
         """Starts the API clients once, for the first member that is ready. The controllers of the other members are
         standbys, and start with the command ``heal``."""
-        # With the status 500, a server knows the roles already.
+        # A server that answers /readyz with 500 is not ready, but has loaded the RBAC roles.
         answers = enumerate(self._readiness.values())
         first = next(
             (
@@ -198,9 +201,11 @@ class Supervisor:
         child.signal(signal.SIGCONT)
 
     def _starts(self, member: int) -> bool:
+        """Whether the member's API server is still starting."""
         return bool(self._readiness[self._members[member]]) and not self._settled.is_set()
 
     def _fail(self, failure: str) -> None:
+        """Records why the start failed. Does nothing once the start is over."""
         if not self._settled.is_set():
             self._failure = failure
             self._settled.set()
@@ -230,11 +235,12 @@ class Supervisor:
                     continue
                 self._leave_out(child)
                 if child.component == _STORE or len(child.ends) >= _ENDS_BEFORE_READY:
-                    # The start, if it is not over.
+                    # This counts only while the cluster starts.
                     self._fail(f"{child.name} ended with {child.ends[-1]}")
             await asyncio.sleep(_POLL_INTERVAL)
 
     async def _watch_members(self) -> None:
+        """Probes the API servers continuously, and tells the balancer which of them are healthy."""
         failed_probes = dict.fromkeys(self._members, 0)
         probes = 0
         while not self._down.is_set():
@@ -283,6 +289,7 @@ class Supervisor:
             self._down.set()
 
     def _keep(self) -> None:
+        """Lets the cluster outlive the process that created it."""
         if self._plan["owner"] is not None:
             raise UsageError("this cluster has an owner and ends with it")
 
@@ -293,6 +300,9 @@ class Supervisor:
             self._pidfd = None
 
     def _go(self, work: Any) -> None:
+        """Runs a coroutine in the background. It keeps the task, since asyncio holds only a weak
+        reference.
+        """
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -321,6 +331,7 @@ class Supervisor:
             writer.close()
 
     async def _handle(self, order: dict[str, Any]) -> dict[str, Any]:
+        """Runs one command of those that the module's docstring lists, and returns the status."""
         match order["op"]:
             case "status":
                 pass

@@ -57,7 +57,10 @@ def belongs_to_control_plane(obj: Object) -> bool:
 
 
 class Adaptation:
-    """``toleration`` replaces the 300 seconds for which pods stay on a lost node by default."""
+    """Adapts the objects of one snapshot for its copy.
+
+    ``toleration`` replaces the 300 seconds for which pods stay on a lost node by default.
+    """
 
     def __init__(self, snapshot: ClusterSnapshot, toleration: int) -> None:
         self._snapshot = snapshot
@@ -71,6 +74,9 @@ class Adaptation:
         }
 
     def objects(self, resource: str) -> Iterator[Object]:
+        """Yields the objects of a resource as the copy stores them, without those of the control
+        plane.
+        """
         for original in self._snapshot[resource]:
             if belongs_to_control_plane(original):
                 continue
@@ -112,11 +118,15 @@ class Adaptation:
         return metadata
 
     def _owner_reference(self, owner: Object) -> Object:
+        """Marks the reference to an owner that was not copied (see `_ABSENT_OWNER`)."""
         if owner["uid"] in self._uids:
             return owner
         return {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
 
     def _pod(self, pod: Object) -> Object:
+        """Tells KWOK to leave a pod unready or running as it is, and shortens its default
+        tolerations.
+        """
         node = value_at(pod, "spec.nodeName")
         if node and not is_ready(pod):
             pod = annotated(pod, _UNREADY)

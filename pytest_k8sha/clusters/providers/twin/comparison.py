@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
+# Not compared, because the copy's controllers write them.
 _DERIVED = ("endpoints", "endpointslices.discovery.k8s.io")
 _EXACT = ("nodes", "pods", "replicasets.apps", "persistentvolumeclaims")
 """Of other resources, a control plane adds its default objects."""

@@ -47,6 +47,7 @@ _EGRESS = {
     ],
 }
 """Routes the API server's connections to webhooks, aggregated APIs, nodes and pods to a socket that cannot exist."""
+# What the API server logs when it cannot decode an object in etcd.
 _UNDECODABLE = re.compile(
     r"failed to list [^\n]*(cannot unmarshal|quantities must|parsing time|illegal base64|no kind )[^;\n]*"
 )
@@ -82,13 +83,17 @@ def start(
 
 
 def etcd(state: ClusterState) -> Etcd:
+    """Returns a client of the copy's etcd, which it reaches through a Unix socket."""
     return Etcd(EtcdAccess((f"unix://{state.place}/logs/{ETCD_SOCKET}",)), Impact.DISRUPT)
 
 
 def start_api_server(
     state: ClusterState, client: Client, accept: Callable[[], bool] = lambda: True
 ) -> None:
-    """Waits until it is ready, and ``accept`` returns True. Raises `StartFailed` and `WaitTimeout`."""
+    """Starts the API server, and waits until it is ready and ``accept`` returns True.
+
+    Raises `StartFailed` and `WaitTimeout`.
+    """
     control = Control(Path(state.place))
     log = Path(state.place, "logs", f"{APISERVER}-0.log")
 

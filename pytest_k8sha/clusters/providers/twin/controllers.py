@@ -45,13 +45,21 @@ may never update its status."""
 
 
 def flag(snapshot: ClusterSnapshot, *, endpoints: bool = True) -> str:
-    disabled = (*_DISABLED, *(["deployment"] if _lacks_replica_sets(snapshot) else []))
-    disabled += () if endpoints else ("endpoint", "endpointslice", "endpointslicemirroring")
+    """Returns the controller manager's flag that selects the controllers, such as
+    ``controllers=*,-cronjob``.
+    """
+    disabled = list(_DISABLED)
+    if _lacks_replica_sets(snapshot):
+        disabled.append("deployment")
+    if not endpoints:
+        disabled += ["endpoint", "endpointslice", "endpointslicemirroring"]
     return ",".join(["controllers=*", *(f"-{name}" for name in disabled)])
 
 
 def _lacks_replica_sets(snapshot: ClusterSnapshot) -> bool:
-    """The Deployment controller would then create every pod a second time."""
+    """Whether ReplicaSets could not be read. The Deployment controller would then create every pod
+    a second time.
+    """
     return "replicasets.apps" in snapshot.unread
 
 
@@ -86,6 +94,7 @@ def wait(snapshot: ClusterSnapshot, client: Client, timeout: float) -> list[str]
         what="the nodes of the copy send heartbeats, and its controllers run",
         timeout=timeout,
     )
+    # One deadline for each number of pending workloads, so any progress starts a new one.
     deadlines: dict[int, clock.Deadline] = {}
     return eventually(
         lambda: list(_pending(snapshot, client)),
@@ -100,6 +109,8 @@ def wait(snapshot: ClusterSnapshot, client: Client, timeout: float) -> list[str]
 
 
 def _pending(snapshot: ClusterSnapshot, client: Client) -> Iterator[str]:
+    """Yields the workloads that their controller has not reconciled yet."""
+
     def keep_pending(page: list[Object]) -> None:
         page[:] = [
             obj

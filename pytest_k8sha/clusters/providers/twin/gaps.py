@@ -115,11 +115,13 @@ def _node_autoscalers(snapshot: ClusterSnapshot) -> set[str]:
 
 
 def other_version(snapshot: ClusterSnapshot, version: str) -> Iterator[str]:
+    """Yields a sentence if the copy's minor version is not that of the source."""
     if versions.minor(version) != versions.minor(snapshot.version):
         yield f"The copy runs Kubernetes v{version}, and the source runs {snapshot.version}."
 
 
 def aggregated_apis(snapshot: ClusterSnapshot) -> Iterator[str]:
+    """Yields a sentence if the source has aggregated APIs."""
     names = [
         name_of(service) for service in snapshot[API_SERVICES] if value_at(service, "spec.service")
     ]
@@ -159,6 +161,7 @@ def _unread_resources(snapshot: ClusterSnapshot) -> Iterator[str]:
 
 
 def _role_remedy(custom_groups: set[str], *, lacks_secrets: bool) -> str:
+    """Returns a sentence with the command that prints a role for the resources that were forbidden."""
     # A login without Secrets must not get them, or impersonation, from this command.
     flags = ["--first-look"] if custom_groups and lacks_secrets else []
     groups = commands.options(api_group=",".join(sorted(custom_groups)))

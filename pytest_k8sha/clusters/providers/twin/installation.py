@@ -18,7 +18,11 @@ _MINOR_VERSIONS = range(30, versions.NEWEST + 1)
 
 
 def install(version: str, progress: Progress) -> None:
-    """``version`` is the source's ``gitVersion``. Its minor version is installed if that needs no build."""
+    """Installs the programs for a copy of a cluster whose ``gitVersion`` is ``version``.
+
+    The source's minor version is installed if that needs no build. Otherwise the closest installed
+    one is used.
+    """
     settings = Settings.from_environment()
     match = versions.GIT_VERSION.match(version)
     if match and versions.minor(version) in _MINOR_VERSIONS:

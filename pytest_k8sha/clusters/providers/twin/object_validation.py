@@ -70,7 +70,9 @@ _TYPE_NAMES = {str: "a string", int: "an integer", dict: "a mapping", list: "a l
 
 
 def validate(resource: str, obj: Any) -> None:
-    """Raises `ValueError`."""
+    """Raises `ValueError` unless ``obj`` is an object of this resource, with a valid name and
+    shape.
+    """
     _check(obj, {**_TYPE, "metadata": _METADATA}, resource)
     _check(obj, _BUILT_IN if is_built_in(resource) else {}, resource)
     _check(obj, _SHAPES.get(resource, {}), resource)
@@ -95,6 +97,7 @@ def validate(resource: str, obj: Any) -> None:
 
 
 def _check(value: Any, shape: Any, path: str) -> None:
+    """Raises `ValueError` unless the value has this shape. ``path`` names it in the message."""
     expected: Any = shape if isinstance(shape, type) else type(shape)
     if not isinstance(value, expected):
         raise ValueError(f"{path} must be {_TYPE_NAMES[expected]}")  # noqa: TRY004 - the input is invalid

@@ -23,6 +23,9 @@ _NO_MAP = DependencyMap(gaps={"addresses": "the snapshot is from an earlier rele
 
 
 def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
+    """Returns the copy's kube-system namespace, annotated with the source's facts and dependency
+    map.
+    """
     facts = json.dumps({name: getattr(snapshot, name) for name in _FIELDS})
     return annotated(
         namespace,
@@ -31,7 +34,9 @@ def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
 
 
 def annotation(namespaces: Iterable[Object]) -> str | None:
-    """Returns None unless these are the namespaces of a copy."""
+    """Returns the facts that `recorded` stored, as JSON. None unless these are the namespaces of a
+    copy.
+    """
     return next(
         (annotations_of(ns).get(ANNOTATION) for ns in namespaces if name_of(ns) == NAMESPACE), None
     )

@@ -20,13 +20,16 @@ _KEY = secrets.token_bytes(32)
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _FLAG = re.compile(r"--[a-z][a-zA-Z0-9._-]{0,62}|-[a-zA-Z]|--")
 _SLEEP = re.compile(r"(/usr)?(/bin/)?sleep( \d{1,5}s?| infinity)?")
+# Flags that keep any value after their "=".
 _PUBLIC_FLAG = re.compile(
     r"--((en|dis)able-admission-plugins|authorization-mode|feature-gates|runtime-config|nodes)"
 )
+# Annotations whose value is kept if it matches `_WORDS`, is no URL, and the key is not sensitive.
 _PUBLIC_ANNOTATION = re.compile(
     r"([^/]+\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|k8sha\.dev)/.*"
     r"|(.*/)?(release-name|release-namespace|resource-policy|tracking-id|sync-options|hook|prune|ssa|inject|owner|team)"
 )
+# Annotations whose value is always kept.
 _VERBATIM_ANNOTATION = re.compile(
     r"(scheduler\.alpha\.kubernetes\.io|k8sha\.dev)/.*|kubernetes\.io/limit-ranger"
 )
@@ -34,7 +37,12 @@ _WORDS = re.compile(r"[\w.,:/=*+-]{0,512}")
 
 
 def placeholder(value: str) -> str:
-    """Within one process, equal values get equal placeholders, and different values get different ones."""
+    """Returns a replacement such as ``redacted-0123456789abcdef``. An empty value or a placeholder
+    stays as it is.
+
+    Within one process, equal values get equal placeholders, and different values get different
+    ones.
+    """
     if not value or PLACEHOLDER.fullmatch(value):
         return value
     return (
@@ -44,8 +52,13 @@ def placeholder(value: str) -> str:
 
 
 def command_line(arguments: list[str], *, has_program: bool) -> list[str]:
-    """Keeps the program, the names of flags, and values such as ``true`` and ``30s``."""
+    """Redacts a command line. Keeps the program, the names of flags, and values such as ``true``
+    and ``30s``.
+
+    ``has_program`` is true for a container's ``command``, and false for its ``args``.
+    """
     result = []
+    keep: object
     for index, argument in enumerate(arguments):
         previous = arguments[index - 1] if index else ""
         flag, equals, value = argument.partition("=")
@@ -56,16 +69,11 @@ def command_line(arguments: list[str], *, has_program: bool) -> list[str]:
                 HARMLESS.fullmatch(value) and not _is_secret_flag(flag)
             )
             result.append(argument if keep else flag + equals + placeholder(value))
-        elif (has_program and not index and PROGRAM.fullmatch(argument)) or _SLEEP.fullmatch(
-            argument
-        ):
-            result.append(argument)
         else:
-            result.append(
-                argument
-                if HARMLESS.fullmatch(argument) and not _is_secret_flag(previous)
-                else placeholder(argument)
-            )
+            is_program = has_program and index == 0 and PROGRAM.fullmatch(argument)
+            is_harmless = HARMLESS.fullmatch(argument) and not _is_secret_flag(previous)
+            keep = is_program or _SLEEP.fullmatch(argument) or is_harmless
+            result.append(argument if keep else placeholder(argument))
     return result
 
 
@@ -74,6 +82,7 @@ def _is_secret_flag(flag: str) -> bool:
 
 
 def annotation(key: str, value: str) -> str:
+    """Returns the value of an annotation if it is known to hold no secret, and else a replacement."""
     if key == _LAST_APPLIED:
         return _type_only(value)
     if _VERBATIM_ANNOTATION.fullmatch(key):
@@ -88,7 +97,9 @@ def annotation(key: str, value: str) -> str:
 
 
 def _type_only(manifest: str) -> str:
-    """Keeps the API version, which shows whether the manifest survives an upgrade."""
+    """Reduces a manifest to its kind and its API version, which shows whether it survives an
+    upgrade.
+    """
     try:
         parsed: Any = json.loads(manifest)
         return json.dumps(
@@ -99,7 +110,7 @@ def _type_only(manifest: str) -> str:
 
 
 def url(value: str) -> str:
-    """Keeps the scheme, host and port."""
+    """Redacts a URL. Keeps the scheme, host and port, and replaces the rest with a placeholder."""
     parts = origin_of(value)
     if not parts:
         return placeholder(value)

@@ -128,8 +128,10 @@ def _matches_only_custom_resources(spec: Object) -> bool:
 
 
 def _lacks_values(snapshot: ClusterSnapshot, group: str, kind: str) -> bool:
+    """Whether the objects of a kind could not be read, or have redacted values."""
     objects = snapshot.of_kind(group, kind)
     if not objects:
+        # The plural begins with the kind, except for its last letter: Policy, policies.
         stem = kind.lower()[:-1]
         return any(
             name.partition(".")[2] == group and name.startswith((stem, "*"))

@@ -41,6 +41,7 @@ class About:
 
 
 def about(state: ClusterState) -> About:
+    """Returns what a copy has recorded about its source."""
     return About(**state.details["about"])
 
 
@@ -54,7 +55,10 @@ def temporary_twin(
 
 
 class TwinProvider(LocalProvider):
-    """See `pytest_k8sha.clusters.providers.base.Provider`."""
+    """Creates a local cluster, and loads a snapshot of a context or a file into it.
+
+    See `pytest_k8sha.clusters.providers.base.Provider` for its methods.
+    """
 
     name = "twin"
     options: type[BaseModel] = TwinOptions
@@ -97,7 +101,9 @@ class TwinProvider(LocalProvider):
         return about(state)
 
     def capabilities(self, state: ClusterState) -> Mapping[str, str]:
-        """Omits those of the control plane, which is not the source's."""
+        """Returns the capabilities of a copy. Omits those of its control plane, which is not the
+        source's.
+        """
         facts = about(state)
         heartbeat = super().capabilities(_as_local(state))["faults:heartbeat"]
         return {
@@ -114,6 +120,7 @@ class TwinProvider(LocalProvider):
 
 
 def _as_local(state: ClusterState) -> ClusterState:
+    """Returns the state with the options of the local cluster that holds the copy."""
     return replace(state, options=state.details["local"])
 
 
@@ -125,6 +132,7 @@ def _context(argument: str | None, options: TwinOptions) -> kubeconfig.Context:
 
 
 def _source_id(argument: str | None, options: TwinOptions) -> str:
+    """Identifies a source: a file with the time of its last change, or a context with its server."""
     if options.snapshot:
         path = Path(options.snapshot).resolve()
         return f"{path} {path.stat().st_mtime_ns}"
@@ -135,7 +143,10 @@ def _source_id(argument: str | None, options: TwinOptions) -> str:
 def _source_facts(
     snapshot: ClusterSnapshot, argument: str | None, options: TwinOptions
 ) -> dict[str, str]:
-    """Exceptions, baselines and fix scripts refer to the source, not to the copy."""
+    """Returns the uid, context and kubeconfig of the source, where they are known.
+
+    Exceptions, baselines and fix scripts refer to the source, not to the copy.
+    """
     uids = {
         namespace["metadata"]["name"]: namespace["metadata"].get("uid")
         for namespace in snapshot["namespaces"]
@@ -149,6 +160,7 @@ def _source_facts(
 
 
 def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
+    """Takes a snapshot of the source's context, with a client that can only read."""
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.list_cache import Snapshot
     from pytest_k8sha.clusters.providers.twin import reader
@@ -168,6 +180,7 @@ def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
 def _create(
     request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str
 ) -> ClusterState:
+    """Starts a control plane, and loads the snapshot into it. ``source`` is empty for a rehearsal."""
     from pytest_k8sha.clusters.providers.twin import definitions, gaps, loader, policies
 
     local_options = options.local(snapshot, rehearsal=not source)
@@ -180,13 +193,14 @@ def _create(
         for sentence in (*gaps.other_version(loaded, version), *loaded.notes):
             request.progress(sentence)
 
-        unknown, unenforced = gaps.gaps(loaded, version), policies.unenforced(loaded)
+        known_gaps = gaps.gaps(loaded, version)
+        unenforced = policies.unenforced(loaded)
         facts = About(
             loaded.source,
             loaded.version,
             loaded.taken,
             loaded.unread,
-            unknown,
+            known_gaps,
             differences,
             unenforced,
         )

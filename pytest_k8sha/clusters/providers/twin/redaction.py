@@ -1,7 +1,35 @@
-"""Removes the values that may be secret from objects. Redaction is idempotent and never changes its input.
+"""Removes the values that may be secret from the objects of a snapshot.
 
-Built-in kinds have a known schema, so their free-form fields are replaced. In a custom resource every string is
-replaced, except in the fields that identify, select and place workloads.
+Redaction is idempotent and never changes its input. A replaced string becomes a placeholder
+(`placeholders.placeholder`), so the object keeps its structure.
+
+Whether a value survives depends on the *mode* of its field:
+
+    Mode       A string is
+    KNOWN      kept; a URL keeps only its scheme, host and port
+    UNKNOWN    replaced, unless its field is a `_PUBLIC_FIELD` or it is `HARMLESS` ("true", "30s")
+    VARIABLES  replaced, except in the ``name`` and ``valueFrom`` of each item of the list
+    SECRET     replaced; a number becomes 0
+
+An object starts as KNOWN if its kind is built in or a `_KNOWN_KIND`, and as UNKNOWN otherwise. A
+field inherits the mode of its parent, unless its name selects another (`_mode_of`). Nothing below a
+SECRET field leaves that mode. For example:
+
+    Kind        Field                                  Mode       Value
+    Pod         spec.containers[].image: nginx         KNOWN      kept
+    Pod         spec.containers[].env[].name: MODE     KNOWN      kept
+    Pod         spec.containers[].env[].value: "true"  SECRET     replaced
+    custom      spec.bucket: invoices                  UNKNOWN    replaced
+    custom      spec.storageClass: fast                UNKNOWN    kept, as a public field
+    custom      spec.tolerations[].key: gpu            KNOWN      kept
+    custom      spec.password.name: admin              SECRET     replaced
+
+These parts have rules of their own:
+
+* The keys of maps, booleans, and an object's name and labels are kept.
+* Secrets and ConfigMaps keep their keys, with empty values.
+* Annotations and command lines: see `placeholders.annotation` and `placeholders.command_line`.
+* CustomResourceDefinitions and admission policies: see `_Redaction._definition` and `_policy`.
 """
 
 from __future__ import annotations
@@ -22,6 +50,8 @@ from pytest_k8sha.core.safety.redact import is_credential
 
 
 class _Mode(Enum):
+    """How the values of a field are treated. The module's docstring has examples."""
+
     KNOWN = auto()
     """Strings are kept, except in free-form fields."""
     UNKNOWN = auto()
@@ -37,14 +67,20 @@ _KNOWN_KIND = re.compile(
     r"|(capsule\.clastix\.io|multitenancy\.example\.com)/Tenant|.*projectcalico\.org/Tier"
 )
 """Custom resources that checks evaluate as a whole, as ``GROUP/KIND``."""
+# Maps of labels. They are kept whole, so that selectors match the same objects in the copy.
 _LABELS = frozenset({"labels", "matchLabels", "nodeSelector", "selector"})
+# Environment variables and HTTP headers: env, extraEnv, envVars, httpHeaders.
 _VARIABLES = re.compile(
     r"env|.*Env|.*[eE]nv(s|ironment|(ironment)?_?[vV]ar(iable)?s)|proxyMetadata|.*[hH]eaders|headerMatches"
 )
+# The fields of known kinds whose content a driver or a plugin defines, such as the parameters of a
+# StorageClass. They switch from KNOWN to UNKNOWN.
 _FREE_FORM = frozenset(
     {"parameters", "volumeAttributes", "options", "attachmentMetadata", "mountOptions", "raw"}
 )
+# Fields that switch from UNKNOWN to SECRET: userData, valuesContent, helmValues.
 _SECRET_FIELD = re.compile(r"data|.*Data|value|values.*|.*Values|vars|variables|substitute")
+# Fields that switch from UNKNOWN to KNOWN. Most of them select or place workloads.
 _KNOWN_FIELD = re.compile(
     r"selector|(label|namespace|peer|pod|workload)Selector|matchExpressions|requirements|(startupT|t)aints|tolerations|affinity"
     r"|topologySpreadConstraints|ownerReferences|accessModes|syncOptions"
@@ -55,14 +91,19 @@ _POD_FIELD = re.compile(
     r"|(readiness|scheduling)Gates|resources|resourceClaims|overhead|schedulerName|serviceAccount|subdomain|workloadRef"
 )
 """The fields of a pod spec whose strings no other pattern keeps."""
+# Fields whose string is kept in UNKNOWN mode, if it is also a `_PUBLIC_VALUE`.
 _PUBLIC_FIELD = re.compile(
     r"name|namespaces?|kinds?|apiVersion|apiGroups?|group|uid|type|status|phase|state|reason|mode|scope|from|protocol"
     r"|image|version|schedule|hostnames?|zones?|topologyKey|storageClass|fsType|currentPrimary|stableRS|currentPodHash"
     r"|(service|serviceAccount|node|cluster|controller|section|claim|.*Class)Name|.*(Policy|Action|Time(stamp)?)"
 )
+# Fields that name a Secret and do not hold one: secretName, existingSecretName.
 _SECRET_REFERENCE = re.compile(r".*[sS]ecret(Name|-name|-namespace|ProviderClass)")
+# A name, an image or a schedule: "nginx:1.27", "*/5 * * * *". It has no "=", quote or line break.
 _PUBLIC_VALUE = re.compile(r"[\w .,:/*+-]{0,253}(@sha256:\w+)?")
+# The keys of an OpenAPI schema that only document it.
 _PROSE = frozenset({"description", "example", "externalDocs", "title", "deprecationWarning"})
+# The keys of an OpenAPI schema that a placeholder could violate.
 _CONSTRAINTS = (
     "enum",
     "pattern",
@@ -75,6 +116,7 @@ _CONSTRAINTS = (
     "exclusiveMaximum",
     "x-kubernetes-validations",
 )
+# The keys of an entry of managedFields, except fieldsV1.
 _MANAGER = ("manager", "operation", "apiVersion", "time", "subresource", "fieldsType")
 
 
@@ -84,7 +126,9 @@ def redact(obj: Object) -> Object:
 
 
 def redact_all(objects: Sequence[Object]) -> list[Object]:
-    """Parts that the objects of a page share are redacted once, and remain shared."""
+    """Redacts many objects. Parts that the objects of a page share are redacted once, and remain
+    shared.
+    """
     redacted: list[Object] = []
     for start in range(0, len(objects), PAGE):
         redacted += map(_Redaction().of, objects[start : start + PAGE])
@@ -92,10 +136,17 @@ def redact_all(objects: Sequence[Object]) -> list[Object]:
 
 
 class _Redaction:
+    """Walks objects, and remembers the result for each map and list that it has seen.
+
+    In its methods, ``key`` or ``field`` is the name of the field that holds the value, and ``mode``
+    is the mode of that field's parent.
+    """
+
     def __init__(self) -> None:
         self._results: dict[tuple[int, str, _Mode], Any] = {}
 
     def of(self, obj: Object) -> Object:
+        """Returns the redacted object."""
         group = group_of(obj)
         kind = obj.get("kind", "")
         mode = _mode_of_kind(group, kind)
@@ -106,9 +157,9 @@ class _Redaction:
             elif key == "metadata":
                 result[key] = self._metadata(value, kind)
             elif not group and key in {"data", "binaryData", "stringData"}:
-                result.setdefault(key.replace("stringData", "data"), {}).update(
-                    dict.fromkeys(value or (), "")
-                )
+                # A Secret or a ConfigMap. The API server also merges stringData into data.
+                data = result.setdefault(key.replace("stringData", "data"), {})
+                data.update(dict.fromkeys(value or (), ""))
             elif (group, key) == ("apiextensions.k8s.io", "spec"):
                 result[key] = self._definition(value)
             elif kind.endswith("AdmissionPolicy") and (group, key) == (
@@ -117,13 +168,16 @@ class _Redaction:
             ):
                 result[key] = _policy(value)
             elif (kind, key) == ("ControllerRevision", "data"):
-                # operators store their own kinds here.
+                # Operators store their own kinds here.
                 result[key] = self._value(value, "", _Mode.UNKNOWN)
             else:
                 result[key] = self._value(value, key, mode)
         return result
 
     def _definition(self, spec: Object) -> Object:
+        """Redacts the spec of a CustomResourceDefinition. Its schemas get the mode of the kind that
+        it defines.
+        """
         mode = _mode_of_kind(str(spec.get("group")), str(value_at(spec, "names.kind")))
         result = {}
         for key, value in spec.items():
@@ -152,6 +206,7 @@ class _Redaction:
             elif key not in _PROSE:
                 result[key] = self._schema(value, field, mode)
 
+        # The allowed values may themselves be secrets, or URLs that contain one.
         if (inner is _Mode.SECRET and SENSITIVE.search(field)) or "://" in str(result.get("enum")):
             result.pop("enum", None)
         if "default" in result:
@@ -159,7 +214,11 @@ class _Redaction:
         return result
 
     def _default(self, value: Any, schema: Any, field: str, mode: _Mode) -> Any:
-        """A default must satisfy its schema, so a field that gets a placeholder loses its constraints."""
+        """Redacts the default of a field.
+
+        A default must satisfy its schema, so a field that gets a placeholder loses its constraints:
+        this changes ``schema``, which is already a copy.
+        """
         schema = schema if isinstance(schema, dict) else {}
         if isinstance(value, list):
             return [self._default(item, schema.get("items"), field, mode) for item in value]
@@ -172,6 +231,7 @@ class _Redaction:
                 for name, item in value.items()
             }
 
+        # A string is plain if it is "/", survives `redact_text`, or is one of the allowed values.
         is_plain = not isinstance(value, str) or value in (
             "/",
             redact_text(value),
@@ -187,6 +247,7 @@ class _Redaction:
         return redacted
 
     def _metadata(self, metadata: Object, kind: str) -> Object:
+        """Redacts the annotations, and reduces ``managedFields`` to the managers; a pod loses them."""
         result = {key: value for key, value in metadata.items() if key != "managedFields"}
         if "annotations" in metadata:
             result["annotations"] = self._value(metadata["annotations"], "annotations", _Mode.KNOWN)
@@ -197,6 +258,7 @@ class _Redaction:
         return result
 
     def _value(self, value: Any, key: str, mode: _Mode) -> Any:
+        """Redacts any value. Returns the same map or list if nothing in it changes."""
         if isinstance(value, str):
             return _string(value, key, _mode_of(key, mode))
         if not isinstance(value, (dict, list)):
@@ -206,15 +268,18 @@ class _Redaction:
 
         identity = (id(value), key, mode)
         if identity not in self._results:
-            result = (
-                self._mapping(value, key, mode)
-                if isinstance(value, dict)
-                else self._list(value, key, mode)
-            )
+            result: Object | list[Any]
+            if isinstance(value, dict):
+                result = self._mapping(value, key, mode)
+            else:
+                result = self._list(value, key, mode)
             self._results[identity] = value if result == value else result
         return self._results[identity]
 
     def _list(self, items: list[Any], key: str, mode: _Mode) -> list[Any]:
+        """Redacts a command line, a list of variables, or else each item as a value of the same
+        field.
+        """
         is_arguments = key in {"command", "args"} and mode is not _Mode.SECRET
         if is_arguments and not any(isinstance(item, (dict, list)) for item in items):
             return placeholders.command_line(list(map(str, items)), has_program=key == "command")
@@ -224,6 +289,9 @@ class _Redaction:
         return [self._value(item, key, mode) for item in items]
 
     def _variable(self, variable: Any) -> Any:
+        """Keeps the name of a variable and its ``valueFrom``. A string such as ``A=b`` is replaced
+        whole.
+        """
         if not isinstance(variable, dict):
             return self._value(variable, "", _Mode.SECRET)
         modes = {"name": _Mode.KNOWN, "valueFrom": _Mode.KNOWN}
@@ -233,12 +301,14 @@ class _Redaction:
         }
 
     def _mapping(self, fields: Object, key: str, mode: _Mode) -> Object:
+        """Redacts each field of a map. Annotations, labels and pod templates have their own rules."""
         mode = _mode_of(key, mode)
         if mode in {_Mode.KNOWN, _Mode.UNKNOWN}:
             if key == "annotations":
                 return {name: self._annotation(name, value) for name, value in fields.items()}
             if key in _LABELS and all(isinstance(value, str) for value in fields.values()):
                 return fields
+            # The message of this condition is the scheduler's. Other messages are replaced.
             if key == "conditions" and fields.get("type") == "PodScheduled":
                 return fields
             if (
@@ -259,7 +329,11 @@ class _Redaction:
         return placeholders.annotation(name, str(value or ""))
 
     def _template_field(self, value: Any, key: str, mode: _Mode) -> Any:
-        """In a custom resource, a template with containers can also have fields that no pod has."""
+        """Redacts one field of a pod template.
+
+        In a custom resource, a template with containers can also have fields that no pod has. So
+        only the fields of a pod spec become KNOWN.
+        """
         if key == "spec" and mode is _Mode.UNKNOWN:
             spec = {}
             for name, item in value.items():
@@ -278,6 +352,7 @@ def _without_fields(manager: Object) -> Object:
 
 
 def _mode_of_kind(group: str, kind: str) -> _Mode:
+    """Returns the mode in which an object of this kind starts."""
     if group in BUILT_IN_GROUPS or _KNOWN_KIND.fullmatch(f"{group}/{kind}"):
         return _Mode.KNOWN
     return _Mode.UNKNOWN
@@ -285,8 +360,12 @@ def _mode_of_kind(group: str, kind: str) -> _Mode:
 
 @lru_cache(maxsize=4096)
 def _mode_of(key: str, parent: _Mode) -> _Mode:
+    """Returns the mode of the field ``key``, given that of its parent. The first rule that matches
+    wins.
+    """
     if parent in {_Mode.SECRET, _Mode.VARIABLES}:
         return _Mode.SECRET
+    # This comes first, because a name such as secretName also looks like that of a credential.
     if _SECRET_REFERENCE.fullmatch(key):
         return _Mode.KNOWN
     # The key of a map, such as the resource example.com/token.
@@ -295,10 +374,13 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
     if _VARIABLES.fullmatch(key):
         return _Mode.VARIABLES
     if parent is _Mode.KNOWN:
+        # A message may quote a container's output. serviceAccountToken only describes a projected
+        # volume.
         if key in {"message", "data"} or (is_credential(key) and key != "serviceAccountToken"):
             return _Mode.SECRET
         return _Mode.UNKNOWN if key in _FREE_FORM else parent
 
+    # The parent is UNKNOWN. A field such as passwordSecretRef only refers to a secret.
     if _SECRET_FIELD.fullmatch(key) or (
         SENSITIVE.search(key) and not key.endswith(("Ref", "secretObjects"))
     ):
@@ -308,10 +390,13 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
 
 
 def _string(value: str, key: str, mode: _Mode) -> str:
+    """Returns the string, or its replacement. ``mode`` is that of the field itself."""
     if mode is _Mode.KNOWN:
+        # The query of an HTTP path, as in a probe, may hold a token.
         if key == "path" and "?" in value:
             path, _, query = value.partition("?")
             return f"{path}?{placeholder(query)}"
+        # A CEL expression, a providerID (aws:///zone/id) or a volumeHandle may contain "://" too.
         is_url = "://" in value and not key.endswith(("xpression", "ID", "Handle"))
         return placeholders.url(value) if is_url else value
 

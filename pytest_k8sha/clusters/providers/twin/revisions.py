@@ -26,6 +26,7 @@ def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:
     }
     by_name = {(r["metadata"]["namespace"], name_of(r)): r for r in snapshot[REVISIONS]}
     for kind in ("StatefulSet", "DaemonSet"):
+        # If the controller had not seen the latest template, no revision holds it yet.
         observed = {
             workload["metadata"].get("uid")
             for workload in snapshot.of_kind("apps", kind)

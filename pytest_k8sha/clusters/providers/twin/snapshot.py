@@ -16,8 +16,11 @@ CONNECTION_REMEDY = (
 
 @dataclass
 class ClusterSnapshot:
-    """``objects`` and ``unread`` are keyed by resource, such as ``pods`` or ``deployments.apps``. Objects may share
-    equal parts: do not change them."""
+    """The redacted objects of a cluster, from which a copy is made.
+
+    ``objects`` and ``unread`` are keyed by resource, such as ``pods`` or ``deployments.apps``.
+    Objects may share equal parts: do not change them.
+    """
 
     source: str
     version: str

@@ -168,6 +168,9 @@ class _Parser:
             raise ValueError("more objects follow than the header lists")
 
     def _object(self, resource: str, names: set[tuple[str, str]]) -> Object:
+        """Reads the next object. ``names`` collects the namespaces and names so far, to detect
+        duplicates.
+        """
         obj: Object = self._next()
         object_validation.validate(resource, obj)
         name = (obj["metadata"].get("namespace") or "", obj["metadata"]["name"])
@@ -194,6 +197,7 @@ def _reject_constant(name: str) -> NoReturn:
 
 @contextmanager
 def _open(path: Path) -> Iterator[_Parser]:
+    """Yields a parser of the file. Turns the errors of the block into a `UsageError` with the line."""
     remedy = "write one with `k8sha snapshot --cluster NAME=context:CONTEXT FILE`"
     try:
         if path.stat().st_size > MAX_FILE_BYTES or not path.is_file():

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import Etcd
     from pytest_k8sha.clusters.kube.resources import Object
 
+# The resources whose etcd keys do not begin with their plural.
 _PREFIXES = {
     "nodes": "minions",
     "services": "services/specs",
@@ -34,11 +35,12 @@ _TIMEOUT = 60.0
 
 
 class Store:
-    """``resource`` is a name such as ``pods`` or ``deployments.apps``.
+    """Writes and deletes objects in etcd. ``resource`` is a name such as ``pods`` or
+    ``deployments.apps``.
 
-    The objects of a transaction share a resourceVersion, and a watch that resumes among them misses the rest. Start
-    watchers after a bulk write, or set ``batch``, the most objects in a transaction, to 1, which needs
-    `Etcd.keep_alive`.
+    The objects of a transaction share a resourceVersion, and a watch that resumes among them misses
+    the rest. Start watchers after a bulk write, or set ``batch``, the most objects in a
+    transaction, to 1, which needs `Etcd.keep_alive`.
     """
 
     def __init__(self, etcd: Etcd, batch: int = _MAX_OPERATIONS) -> None:
@@ -55,7 +57,8 @@ class Store:
         self._send({"request_delete_range": {"key": _key(resource, obj)}} for obj in objects)
 
     def replace(self, resource: str, objects: Iterable[Object]) -> None:
-        """Deletes all objects of the resource first."""
+        """Deletes all objects of the resource, and then writes these."""
+        # "0" is the character after "/", so this range has every key below the prefix.
         key, end = (
             base64.b64encode(f"{_prefix(resource)}{last}".encode()).decode() for last in "/0"
         )
@@ -85,11 +88,14 @@ class Store:
 
 
 def _prefix(resource: str) -> str:
+    """Returns the start of a resource's etcd keys, such as ``/registry/deployments``."""
     plural, _, group = resource.partition(".")
-    return f"/registry/{_PREFIXES.get(resource, plural if group in GROUPS_WITHOUT_PREFIX else f'{group}/{plural}')}"
+    default = plural if group in GROUPS_WITHOUT_PREFIX else f"{group}/{plural}"
+    return f"/registry/{_PREFIXES.get(resource, default)}"
 
 
 def _key(resource: str, obj: Object) -> str:
+    """Returns an object's etcd key, in base64 as etcd's JSON API takes it."""
     names = [*filter(None, [obj["metadata"].get("namespace")]), obj["metadata"]["name"]]
     if not all(map(is_path_segment, (resource, *names))):
         raise UsageError(f"an object of {resource} has an invalid name", value=names)

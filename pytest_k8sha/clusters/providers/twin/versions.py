@@ -15,7 +15,7 @@ NEWEST = 37
 
 
 def minor(version: str) -> int:
-    """Returns 0 for an unknown version."""
+    """Returns the minor version, such as 31 for ``v1.31.2``; 0 for an unknown version."""
     match = GIT_VERSION.match(version)
     return int(match[2]) if match else 0
 
