@@ -174,7 +174,8 @@ def lose_replica(
         )
         reason = _skip_reason(service_hooks[0], single_replica)
         if not reason:
-            # The result of a fail-open webhook does not apply to a fail-closed one.
+            # The result of a fail-open webhook does not apply to a fail-closed one (`fails`),
+            # so the fail-closed ones are sorted first.
             comparable = [hook for hook in service_hooks if hook.fails == service_hooks[0].fails]
             hook, write, reason = _find_write(cluster, comparable)
             if write is not None:
@@ -227,6 +228,7 @@ def _confirm_call(cluster: Cluster, hook: Hook, write: Write) -> str:
             write.method, write.path, query={"dryRun": "All"}, body=filled(write.body, nonce())
         )
         server, count = requests_to(hook, str(cluster.client.get("/metrics")))
+        # Each API server has its own counter, so compare with the first count from the same server.
         return count > counts.setdefault(server, count)
 
     goal = f"{write.method} {write.path} reaches the webhook"

@@ -68,6 +68,7 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
 
     servers = control_plane.endpoints(cluster)
     sharing = shared_hostname.servers_sharing(cluster, servers, leases)
+    # The name of an API server's Lease is derived from its host name.
     if sharing:
         judge.add(shared_hostname.judge_identities(servers, sharing, leases, now))
     else:

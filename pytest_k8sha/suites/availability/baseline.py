@@ -120,9 +120,13 @@ def without_affinity(front: ServiceFrontend) -> ServiceFrontend:
     if spec.get("sessionAffinity") != "ClientIP":
         return front
 
-    free = {key: value for key, value in spec.items() if not key.startswith("sessionAffinity")}
+    spec_without_affinity = {
+        key: value for key, value in spec.items() if not key.startswith("sessionAffinity")
+    }
     entry = {key: value for key, value in front.entry.items() if key != "nodePort"}
-    return replace(front, service={**front.service, "spec": free, "status": {}}, entry=entry)
+    return replace(
+        front, service={**front.service, "spec": spec_without_affinity, "status": {}}, entry=entry
+    )
 
 
 def _has_enough_samples(probe: Probe) -> bool:

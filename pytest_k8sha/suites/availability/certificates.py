@@ -36,20 +36,22 @@ def served(cluster: Cluster) -> list[Listener]:
             listeners.append(Listener("kube-apiserver", number, host, port))
 
     if "nodes:real" in cluster.capabilities.known:
-        for node in cluster.snapshot.current("v1", "Node"):
-            status = node.get("status") or {}
-            port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get(
-                "Port"
-            ) or 0
-            address = next(
-                (a["address"] for a in status.get("addresses") or [] if a["type"] == "InternalIP"),
-                "",
-            )
-            if port and address:
-                listeners.append(
-                    Listener(KUBELET, -1, address, port, node=node["metadata"]["name"])
-                )
+        listeners += _kubelets(cluster)
     return listeners
+
+
+def _kubelets(cluster: Cluster) -> list[Listener]:
+    """Returns the kubelet of each node that reports an internal address and a port."""
+    kubelets = []
+    for node in cluster.snapshot.current("v1", "Node"):
+        status = node.get("status") or {}
+        endpoint = (status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}
+        port = endpoint.get("Port")  # the Node API spells this field with a capital letter
+        addresses = status.get("addresses") or []
+        address = next((a["address"] for a in addresses if a["type"] == "InternalIP"), "")
+        if port and address:
+            kubelets.append(Listener(KUBELET, -1, address, port, node=node["metadata"]["name"]))
+    return kubelets
 
 
 def ask(listeners: Iterable[Listener]) -> list[Answer]:
@@ -119,8 +121,8 @@ def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float
     description = (
         f"a TLS handshake returns a certificate ({addresses}{', …' if listeners[3:] else ''})"
     )
-    certificate = any(answer.certificate for answer in answers)
-    if judge.control(certificate, description, remedy=control_plane.UNREACHABLE):
+    has_certificate = any(answer.certificate for answer in answers)
+    if judge.control(has_certificate, description, remedy=control_plane.UNREACHABLE):
         judge_validity(judge, answers, control_plane.server_time(cluster), goals["certificate"])
 
 

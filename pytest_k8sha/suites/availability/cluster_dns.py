@@ -191,7 +191,7 @@ def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None
             for workload in system.workloads
             if server.service in system.services_of(workload)
         ]
-        is_scaled = any(
+        has_autoscaler = any(
             "dns" in workload.name and "autoscaler" in workload.name
             for workload in system.workloads
         )
@@ -203,7 +203,7 @@ def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None
             return None
         if workloads[0].replicas > 1:
             return spreading.over(Planner(system), workloads[0], domain)
-        if is_scaled:
+        if has_autoscaler:
             return None
         return replicas.scale_up(Planner(system), workloads[0])
     except ApiError:
@@ -227,7 +227,8 @@ def dns_probe(
         if address is None:
             raise Inconclusive(f"{server.subject} cannot be reached from this machine")
 
-        target = Target(f"dns://{address[0]}:{address[1]}/{NAME}")
+        host, host_port = address
+        target = Target(f"dns://{host}:{host_port}/{NAME}")
         with availability(
             target,
             rate=RATE,

@@ -81,18 +81,15 @@ def api_servers(bench: LossMeasurement) -> None:
 
     can_cut_links = "faults:links" in bench.cluster.capabilities.known
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")
-    losses = [
-        *((member, actions[member % len(actions)]) for member in range(count)),
-        (0, "restart"),
-    ]
+    losses = [(member, actions[member % len(actions)]) for member in range(count)]
+    losses.append((0, "restart"))
     with bench.watched("api", "API while an API server is lost", "kube-apiserver") as (probe, _):
         for member, action in losses:
             spec = {"component": "kube-apiserver", "numbers": [member]}
             name = f"api-{member}-{action}"
-            with bench.lost(
-                "api", probe, bench.experiment(name, action, members=spec, blastRadius="50%")
-            ):
-                pass
+            experiment = bench.experiment(name, action, members=spec, blastRadius="50%")
+            with bench.lost("api", probe, experiment):
+                pass  # `lost` holds the fault until the API has recovered or exceeded the limit
 
 
 @_check(
@@ -129,12 +126,9 @@ def store_members(bench: LossMeasurement) -> None:
     with bench.watched("writes", "writes while a member of etcd is lost", "etcd") as (probe, _):
         for name, action, which in losses:
             spec = {"component": "etcd", "count": 1 if which else tolerated, **which}
-            with bench.lost(
-                "writes",
-                probe,
-                bench.experiment(f"etcd-{name}", action, members=spec, blastRadius="50%"),
-            ):
-                pass
+            experiment = bench.experiment(f"etcd-{name}", action, members=spec, blastRadius="50%")
+            with bench.lost("writes", probe, experiment):
+                pass  # `lost` holds the fault until writes have recovered or exceeded the limit
 
 
 @_check(
@@ -216,9 +210,11 @@ def quorum(bench: LossMeasurement, actions: Iterable[str] = ("kill", "restart"))
 
 
 def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
+    """Kills or restarts enough etcd members to lose the quorum, and judges the writes."""
     judge = measurement.judge
     engine = MembersEngine(measurement.cluster)
     count = len(measurement.cluster.etcd)
+    # The fewest members whose loss leaves no majority: 2 of 3, or 3 of 5.
     lost = count - count // 2
     fault = f"{lost} of {count} members of etcd were {DONE[action]}"
     name = f"etcd: {action}"
@@ -238,7 +234,7 @@ def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
             timeout=30.0,
         )
         with experiment.judged(judge) as live:
-            quorum_lost_at = live.report.injected[1]
+            _, quorum_lost_at = live.report.injected
             restarted_at = quorum_lost_at
             if action != "restart":  # restarted members are already running again
                 quorum_lost_at = clock.now()
@@ -401,6 +397,7 @@ def _await_election(
         except K8shaError:
             leaders = set()
 
+        # A member that knows no leader reports the ID 0.
         if len(leaders) == 1 and not leaders & {"0", old_leader}:
             return lo, clock.now() - began
 

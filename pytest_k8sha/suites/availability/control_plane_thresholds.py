@@ -81,7 +81,7 @@ def seconds(text: str) -> float:
     """Converts ``500ms``, ``5s``, ``2m``, ``1h30m`` or ``30d`` to seconds. Raises `UsageError` for other text."""
     value = durations.seconds(text)
     if value is None:
-        bare = re.fullmatch(r"[0-9.]+", text.strip())
-        problem = "a time has no unit" if bare else "this is not a valid time"
+        lacks_unit = re.fullmatch(r"[0-9.]+", text.strip())
+        problem = "a time has no unit" if lacks_unit else "this is not a valid time"
         raise UsageError(problem, value=text, allowed=["500ms", "5s", "2m", "1h", "30d"])
     return value

@@ -256,6 +256,10 @@ def _run_batch(
     folder: Path,
     action: str,
 ) -> None:
+    """Starts writes to each database, injects the fault into all their primaries, and judges each database.
+
+    The writers stop before the databases are judged, and the test tables are dropped last.
+    """
     with ExitStack() as cleanups:
         cases: list[Case] = []
         with ExitStack() as writers:
@@ -290,8 +294,11 @@ def _run_batch(
 def _prepare_case(
     judge: Judge, database: Database, writes: ConcurrentWrites, action: str
 ) -> Case | None:
-    """Returns None, with a finding, for a cache and for a database without failover. Only a kill is still injected
-    into the latter, because the kubelet restarts the primary."""
+    """Returns the experiment for one database, or None after reporting why it gets no fault.
+
+    A cache gets no fault. A database without automatic failover gets only the kill, because the
+    kubelet then restarts the primary.
+    """
     if not isinstance(database, PodDatabase):
         return Case(database, writes, action, database.is_synchronous())
 

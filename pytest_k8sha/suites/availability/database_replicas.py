@@ -62,15 +62,15 @@ def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: 
         ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock,
         ThreadPoolExecutor(len(databases) or 1) as pool,
     ):
-        list(
-            pool.map(
-                lambda database: _restart_replica(cluster, as_database(database), judge, lock),
-                databases,
-            )
-        )
+
+        def restart(database: Database) -> None:
+            _restart_replica(cluster, as_database(database), judge, lock)
+
+        list(pool.map(restart, databases))  # reading the results raises the threads' errors
 
 
 def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: ClusterLock) -> None:
+    """Deletes the pod of one replica, and checks that every replica receives a new write afterwards."""
     try:
         members = set(database.members())
         delayed = delayed_replicas(database)
@@ -116,6 +116,7 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
 
 
 def _lagging_after_restart(database: Database, replica: str, members: int) -> dict[str, str]:
+    """Returns the problem of each member that does not replicate. ``members`` is their number before the restart."""
     try:
         await_primary(database, ATTACH_TIMEOUT)
     except WaitTimeout:
@@ -156,7 +157,10 @@ def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
 
 
 def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
-    """Sends no write to a replica that says it would accept one, because that would make it diverge."""
+    """Checks that each replica refuses a write.
+
+    Sends no write to a replica that says it would accept one, because that would make it diverge.
+    """
     statuses, errors = database.statuses()
     for member, error in errors.items():
         judge.inconclusive(Subject(f"{database}: {member}", database), error)
@@ -195,7 +199,11 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
 
 
 def _refuses_write(database: PodDatabase, member: str, table: str) -> bool:
-    """The reads before and after show that neither a missing table nor a lost connection caused the refusal."""
+    """Returns whether the member refuses a write to the table, and the table stays empty.
+
+    The reads before and after show that neither a missing table nor a lost connection caused the
+    refusal.
+    """
     with closing(database.session(member)) as session:
         session.read(table)
         try:
@@ -236,6 +244,7 @@ def check_services(databases: list[Database], judge: Judge) -> None:
 
 
 def _judge_services(judge: Judge, database: PodDatabase) -> None:
+    """Checks that each Service with a known role leads to the members that have that role."""
     await_primary(database)
     statuses, errors = database.statuses()
     primaries = [member for member, status in statuses.items() if status.primary]

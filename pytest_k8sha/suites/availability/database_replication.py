@@ -93,6 +93,7 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
             split_brain = _describe_split_brain(database)
             problems = {} if split_brain else database.lagging(MAX_REPLICATION_LAG)
             delayed = delayed_replicas(database)
+            # All members except the leader and the delayed replicas.
             replicas = 0 if split_brain else len(database.members()) - 1 - len(delayed)
         except K8shaError as error:
             judge.inconclusive(database, str(error))

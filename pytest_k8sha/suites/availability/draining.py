@@ -64,7 +64,9 @@ class DrainResult:
     threshold: TrialThreshold
     traffic: Traffic
     blocked: dict[Target, str] = field(default_factory=dict)
+    """The pods that could not be evicted, each with the refusal."""
     evicted: dict[Target, float] = field(default_factory=dict)
+    """When each pod was evicted, on the monotonic clock."""
     began: float = 0.0
     moved: list[tuple[Workload, list[str], ObservedTransition]] = field(default_factory=list)
     ended: dict[Target, ObservedTransition] = field(default_factory=dict)
@@ -164,7 +166,7 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     with result.traffic as traffic, StateRecorder(cluster) as recorder:
         before = recorder.last
         with traffic.fault("drain") as injected, experiment.running():
-            result.began = experiment.report.injected[0]
+            result.began, _ = experiment.report.injected
             injected(result.began, clock.now())  # the fault includes the evictions
             evicted_uids = {pod.uid for pod in engine.evicted}
             evictable = _without_blocked(affected, engine.blocked)
@@ -240,6 +242,7 @@ def _is_gone(uid: str, state: ClusterState) -> bool:
 
 
 def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
+    """Returns whether all replicas of the workload are ready on other nodes."""
     return sum(pod.node != node for pod in state.ready(workload)) >= workload.replicas
 
 
@@ -319,6 +322,7 @@ def judge_drain(judge: Judge, drained: DrainResult) -> None:
                 observation += f": {drained.reasons.get(str(workload)) or 'its pods on other nodes are not all ready'}"
             duration.judge(judge, seen=observation, rule=rule)
 
+    # A blocked pod that belongs to none of those workloads gets a finding of its own.
     covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
     for target in drained.blocked:
         if (target.namespace, target.name) not in covered:

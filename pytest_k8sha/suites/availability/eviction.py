@@ -33,8 +33,10 @@ _RULE = "any one pod can be evicted, as a drain requires"
 
 
 def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
-    """Requests a dry-run eviction. Raises `ApiError`: 429 if the budget allows no disruption, 500 if two budgets match.
-    Waits until ``deadline`` for the controller to process a new budget."""
+    """Requests a dry-run eviction, and waits until ``deadline`` for the controller to process a new budget.
+
+    Raises `ApiError`: 429 if the budget allows no disruption, 500 if two budgets match.
+    """
     meta = pod["metadata"]
     body = {
         "apiVersion": "policy/v1",
@@ -79,9 +81,8 @@ def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
         if _check_workload(cluster, judge, inventory, workload, deadline):
             continue
         # All pods were replaced since the inventory was read, for example by a rollout.
-        if not _check_workload(
-            cluster, judge, _refreshed(cluster, inventory, workload), workload, deadline
-        ):
+        refreshed = _refreshed(cluster, inventory, workload)
+        if not _check_workload(cluster, judge, refreshed, workload, deadline):
             judge.inconclusive(workload, "every pod selected for eviction had already been deleted")
 
     judge.add(node_autoscalers.disruption_blockers(inventory))
@@ -90,11 +91,13 @@ def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
 def _pods_to_evict(inventory: Inventory, workload: Workload) -> list[Object]:
     """Returns a sample of pods. Unready pods come first, because a budget may block even their eviction; the last pod
     is a ready one, if any. Adds one pod for each other set of budgets, such as a leader's."""
-    pods = sorted(
-        (p for p in inventory.pods_of(workload) if (p.get("spec") or {}).get("nodeName")),
-        key=is_ready,
-    )
-    sample = pods[: PODS - 1] + pods[PODS - 1 :][-1:]
+    scheduled = [p for p in inventory.pods_of(workload) if (p.get("spec") or {}).get("nodeName")]
+    pods = sorted(scheduled, key=is_ready)
+    sample = pods[: PODS - 1]
+    if len(pods) >= PODS:
+        sample.append(pods[-1])
+
+    # One pod for each set of budgets. The sample comes last, so that its pods are the ones kept.
     by_budgets = {tuple(map(id, inventory.budgets_of_pod(pod))): pod for pod in (*pods, *sample)}
     return sample + [pod for pod in by_budgets.values() if pod not in sample]
 
@@ -120,7 +123,7 @@ def _check_workload(
         return True
 
     passed = []
-    handled = ""
+    skip_reason = ""
     all_ready = sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
     for pod in pods:
         name = pod["metadata"]["name"]
@@ -130,12 +133,14 @@ def _check_workload(
             if error.status == 404:
                 continue  # it was deleted in the meantime
 
+            # Some budgets block evictions on purpose, because an operator moves the pod itself
+            # during a drain.
             handling = [
                 budgets.drain_handling(inventory, budget)
                 for budget in inventory.budgets_of_pod(pod)
             ]
             if error.status == 429 and is_by_budget(error) and any(handling) and all_ready:
-                handled = f"its budget blocks the eviction of {name}; {max(handling)}"
+                skip_reason = f"its budget blocks the eviction of {name}; {max(handling)}"
                 continue
 
             _report_refusal(judge, workload, pod, error, inventory.budgets_of_pod(pod))
@@ -145,18 +150,19 @@ def _check_workload(
             return True
         passed.append(name)
 
-    if handled:
-        judge.skipped(workload, handled)
+    if skip_reason:
+        judge.skipped(workload, skip_reason)
     elif passed:
         judge.passed(workload, f"the eviction of {', '.join(passed)} would be allowed")
-    return bool(passed or handled)
+    return bool(passed or skip_reason)
 
 
 def _report_refusal(
-    judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]
+    judge: Judge, workload: Workload, pod: Object, error: ApiError, pod_budgets: list[Object]
 ) -> None:
+    """Reports a refused eviction: failed if budgets are the cause, and inconclusive otherwise."""
     eviction = f"the eviction of {pod['metadata']['name']}"
-    report = partial(judge.failed, workload, rule=_RULE, related=selecting)
+    report = partial(judge.failed, workload, rule=_RULE, related=pod_budgets)
     # With any other 429, the API server is throttling requests.
     if error.status == 429 and is_by_budget(error):
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"

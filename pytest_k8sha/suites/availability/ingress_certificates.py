@@ -102,6 +102,7 @@ class TlsHost:
 
     @property
     def endpoint(self) -> str:
+        """The address, with the port unless that is 443."""
         if self.port == 443:
             return self.address
         return f"{self.address}:{self.port}"
@@ -266,9 +267,11 @@ def _presented_certificates(
         listener = Listener(
             "ingress controller", -1, *cluster.provider.dial(cluster.state, *sockets[key])
         )
+        # A wildcard is not a server name, so request a name that it covers.
         return tls_handshake.ask(listener, name=host.replace("*", "k8sha")).certificate
 
     endpoints = {(tls_host.endpoint, tls_host.host) for tls_host in tls_hosts if tls_host.address}
+    # Try one host of each address first, so that an unreachable address costs one timeout only.
     first = list({endpoint[0]: endpoint for endpoint in sorted(endpoints)}.values())
     certificates = dict(zip(first, parallel_map(handshake, first, workers=AT_ONCE), strict=True))
     reached = {address for (address, _), certificate in certificates.items() if certificate}
@@ -282,6 +285,7 @@ def _presented_certificates(
 
 
 def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certificate | str:
+    """Returns the certificate in a Secret, or why it has none. Raises `Inconclusive` if that is unknown."""
     from cryptography import x509
 
     if not name:
@@ -393,6 +397,11 @@ def _check_validity(
     minimum: timedelta,
     managed: Object | None,
 ) -> Finding:
+    """Checks that a certificate is valid for ``minimum``, or that its issuer will renew it in time.
+
+    ``certificate`` is a string if there is none, and then gives the reason. ``managed`` is the
+    issuer's resource for it.
+    """
     if isinstance(certificate, str):
         valid = False
         validity = certificate

@@ -55,8 +55,14 @@ _takeover_check = partial(
 
 @dataclass
 class LeaderChange:
-    """The loss of one leader. ``action`` happened between the two monotonic times in ``ended``. Another instance took
-    over between ``lo`` and ``hi`` seconds later."""
+    """The loss of one leader, and the takeover by another instance.
+
+    ``name`` is the component, ``before`` the holder of its Lease, and ``member`` the number of the
+    control plane member that runs the holder. ``allowed`` is the time limit in seconds.
+
+    ``action`` happened between the two monotonic times in ``ended``. The instance ``after`` took
+    over between ``lo`` and ``hi`` seconds later; it is empty if none did.
+    """
 
     name: str
     before: str
@@ -98,7 +104,7 @@ def candidates(
     faults = cluster.faults
     for name in names:
         lease = leases[name]
-        holder = _holder(leases[name])
+        holder = _holder(lease)
         running = faults.running(name)
         if lease is None or not holder:
             observation = f"{len(running)} running, but no Lease kube-system/{name} names a leader"
@@ -265,12 +271,14 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
     if not all(leader.after for leader in replaced):
         return
 
-    now = candidates(cluster, judge, replaced[0].allowed, [leader.name for leader in replaced])
-    for leader in now:
+    successors = candidates(
+        cluster, judge, replaced[0].allowed, [leader.name for leader in replaced]
+    )
+    for leader in successors:
         leader.action = "restart"
 
-    if now:
-        kill_leaders(cluster, judge, namespace, now)
+    if successors:
+        kill_leaders(cluster, judge, namespace, successors)
 
 
 @_takeover_check(
@@ -299,9 +307,8 @@ def freeze_leaders(
     """Like `kill_leaders`, but the leaders keep running: the first is frozen (SIGSTOP), and the second is cut off from
     the API if the cluster supports that. Each must step down when it resumes."""
     can_cut_links = "faults:links" in cluster.capabilities.known
-    for leader, action in zip(
-        leaders, ("freeze", "cut" if can_cut_links else "freeze"), strict=False
-    ):
+    actions = ("freeze", "cut" if can_cut_links else "freeze")
+    for leader, action in zip(leaders, actions, strict=False):
         leader.action = action
 
     processes = [cluster.faults.instance(leader.name, leader.member) for leader in leaders]
@@ -385,11 +392,12 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
             except RequestError:
                 continue
 
+            fault_began, fault_ended = leader.ended
             if holder and holder != leader.before:
                 leader.after = holder
-                leader.hi = clock.now() - leader.ended[0]
+                leader.hi = clock.now() - fault_began
             else:
-                leader.lo = max(0.0, requested - leader.ended[1])
+                leader.lo = max(0.0, requested - fault_ended)
 
         return all(leader.after for leader in leaders)
 
@@ -422,6 +430,7 @@ def _judge_takeover(judge: Judge, leader: LeaderChange) -> None:
 
 
 def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: str) -> None:
+    """Checks that a new Deployment gets a ready pod, which needs both the controller manager and the scheduler."""
     started_at = clock.now()
     try:
         node = canary.placed(cluster, namespace, nonce("after"))

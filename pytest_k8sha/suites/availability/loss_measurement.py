@@ -37,8 +37,12 @@ _RECOVERY_MARGIN = 5.0
 
 @dataclass
 class LossMeasurement:
-    """Everything needed to measure a loss. ``probe`` creates probes (`pytest_k8sha.availability`); ledgers are written
-    to ``folder``."""
+    """Injects faults into the control plane, and judges the API's downtime and the writes that it kept.
+
+    Open `watched` once to send requests, and `lost` inside it for each fault. ``goals`` holds the
+    time limits in seconds, by name. ``probe`` creates probes (`pytest_k8sha.availability`). The
+    ledgers, which record every write and its answer, are stored in ``folder``.
+    """
 
     cluster: Cluster
     judge: Judge
@@ -50,6 +54,7 @@ class LossMeasurement:
     def experiment(
         self, name: str, action: str, *, within: Experiment | None = None, **spec: Any
     ) -> Experiment:
+        """Returns an experiment that has not started, with the engine that can inject its fault."""
         manifest = order(name, action, **spec)
         return Experiment(self.cluster, manifest, engine_for(self.cluster, manifest), within=within)
 

@@ -1,4 +1,4 @@
-"""Trials of a service mesh's traffic: it follows the weights, and continues without the control plane."""
+"""Checks that a service mesh splits traffic by weight, and keeps serving without its control plane."""
 
 from __future__ import annotations
 
@@ -77,24 +77,27 @@ def check_weights(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def weights_trial(testbed: Testbed, judge: Judge) -> None:
-    """A split that sends everything to one version comes first. It shows when the next one takes effect."""
+    """Sends requests to two versions of a test Service: with the weights 100 and 0, then with `WEIGHTS`.
+
+    After the first split, the first reply from version ``b`` shows that the second has taken
+    effect.
+    """
     mesh = testbed.mesh
     caller = testbed.caller()
-    first = [testbed.server("a")]
-    drained, weighted = (
-        mesh.split(testbed.service, weights) for weights in ({"a": 100, "b": 0}, WEIGHTS)
-    )
+    server_a = testbed.server("a")
+    drained = mesh.split(testbed.service, {"a": 100, "b": 0})
+    weighted = mesh.split(testbed.service, WEIGHTS)
     with testbed.running([*WEIGHTS]):
         if not testbed.reaches(judge, caller, *WEIGHTS):
             return
 
         testbed.configure(drained)
         replies = settle(
-            lambda: caller.send(BATCH), lambda batch: served_by(batch, first), testbed.limit
+            lambda: caller.send(BATCH), lambda batch: served_by(batch, [server_a]), testbed.limit
         )
         subject = Subject(f"{mesh.name}: weights 100 and 0", ObjectRef.for_name(mesh.name))
         if _all_served(judge, subject, replies):
-            is_drained = served_by(replies, first)
+            is_drained = served_by(replies, [server_a])
             judge.that(
                 is_drained,
                 subject,
@@ -106,7 +109,7 @@ def weights_trial(testbed: Testbed, judge: Judge) -> None:
         testbed.configure(weighted)
         servers = [*map(testbed.server, WEIGHTS)]
         settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, servers), testbed.limit)
-        judge_share(judge, mesh.name, caller.send(REQUESTS), first[0])
+        judge_share(judge, mesh.name, caller.send(REQUESTS), server_a)
 
 
 def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) -> None:
@@ -136,6 +139,7 @@ def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) 
 
 
 def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
+    """Returns whether every request was answered. If not, reports the subject as inconclusive."""
     failed = [reply for reply in replies if not reply.server]
     if failed:
         judge.inconclusive(
@@ -177,7 +181,11 @@ def check_control_plane_loss(cluster: Cluster, judge: Judge, request: Any) -> No
 
 
 def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
-    """The second caller sends its first request at the end of the outage, so its proxy has no connection to reuse."""
+    """Stops the mesh's control plane, and checks that the requests of two callers still succeed.
+
+    The second caller sends its first request at the end of the outage, so its proxy has no
+    connection to reuse.
+    """
     mesh = testbed.mesh.name
     cluster = testbed.service.cluster
     busy, idle = map(testbed.caller, CALLERS)
@@ -209,6 +217,8 @@ def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
             cluster, pods, what="the mesh's control plane is ready again", timeout=RESTART_TIMEOUT
         )
         judge_outage(judge, mesh, "a caller with earlier requests", replies, testbed.limit)
+        # The idle caller could have no positive control before the outage. Its failures count only
+        # if it is served once the control plane is back.
         if all(reply.server for reply in first_replies) or testbed.reaches(judge, idle, "a"):
             caller = "a caller without earlier requests"
             by_design = testbed.mesh.discovers_on_first_use
@@ -243,6 +253,11 @@ def judge_outage(
     *,
     by_design: bool = False,
 ) -> None:
+    """Checks that no request of a caller failed during the outage.
+
+    With ``by_design``, no setting of the mesh prevents the failures, so they are reported as
+    skipped.
+    """
     failed = [reply for reply in replies if not reply.server]
     judge.measure(f"{mesh}: failed requests of {caller}", len(failed), "requests")
     observation = f"{len(failed)} of {len(replies)} requests failed while the control plane was down for {seconds:g} s"

@@ -99,6 +99,7 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
 def _installed_components(
     cluster: Cluster, components: Iterable[NetworkComponent]
 ) -> list[Replicas]:
+    """Returns the replicas of each component that the cluster runs. Raises `NotEvaluated` if it runs none."""
     candidates = served(cluster, components)
     installed = [
         replicas for component in candidates for replicas in replicas_of(cluster, component)
@@ -119,8 +120,9 @@ def _require_ready(replicas: Replicas) -> None:
 def _network_changes(
     cluster: Cluster, judge: Judge, namespace: str
 ) -> Iterator[changes.NetworkChanges]:
+    """Starts a client pod, and yields the changes to pods and policies that are measured from it."""
     nodes = probe_pods.usable_node_names(cluster)
-    if nodes[MAX_NODES:]:
+    if len(nodes) > MAX_NODES:
         judge.skipped(
             f"{len(nodes) - MAX_NODES} nodes", f"new pods are started on only {MAX_NODES} nodes"
         )
@@ -138,6 +140,7 @@ def _network_changes(
 def _lose_each_replica(
     network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limit: float
 ) -> None:
+    """Measures the network changes without a fault, then with each replica stopped. Ends at the first failure."""
     cluster = network.cluster
     baseline = {step.name: step for step in network.measure(max(limit, probe_pods.START_DEADLINE))}
     for step in baseline.values():
@@ -225,7 +228,10 @@ def judge_steps(
     baseline: Mapping[str, changes.Step],
     limit: float,
 ) -> None:
-    """A step that is too slow even without a fault says nothing about the loss."""
+    """Checks each network change that was measured while the pod ``victim`` was stopped.
+
+    A step that is too slow even without a fault says nothing about the loss.
+    """
     for step in steps:
         subject = _subject(replicas, step.name)
         usual = baseline[step.name].seconds
@@ -292,6 +298,7 @@ def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
 
 
 def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float) -> None:
+    """Checks the relay's connections to the nodes before, while and after its first replica is stopped."""
     relay = replicas.component
     victim, *survivors = replicas.pods
     assert isinstance(relay, FlowRelay)  # noqa: S101 - it comes from FLOW_RELAYS

@@ -71,6 +71,7 @@ class AffectedWorkload:
     workload: Workload
     pods: list[PodState]
     tolerated: float | None
+    """The longest time, in seconds, for which one of the pods tolerates the loss; None is for ever."""
     claims: dict[str, str] = field(default_factory=dict)
     """The uid of each PersistentVolumeClaim that the pods use, by name."""
 
@@ -83,6 +84,7 @@ class AffectedWorkload:
         return all(pod.uid not in frame.pods or frame.pods[pod.uid].leaving for pod in self.pods)
 
     def whole(self, frame: ClusterState, node: str) -> bool:
+        """Returns whether all replicas are ready on other nodes than ``node``."""
         return (
             len([p for p in frame.ready(self.workload) if p.node != node]) >= self.workload.replicas
         )
@@ -95,6 +97,7 @@ class AffectedWorkload:
         ]
 
     def is_recreated(self, frame: ClusterState) -> bool:
+        """Returns whether each pod on the node has a replacement with the same name."""
         return {pod.name for pod in self.successors(frame)} >= {pod.name for pod in self.pods}
 
 
@@ -108,6 +111,7 @@ class NodeLossResult:
     traffic: Traffic
     recorder: StateRecorder
     shares: list[AffectedWorkload] = field(default_factory=list)
+    """The workloads that had ready pods on the node."""
     began: float = 0.0
     declared: float | None = None
     ended: float = 0.0
@@ -118,6 +122,7 @@ class NodeLossResult:
     def moment(
         self, so: Callable[[ClusterState], bool], since: float | None = None
     ) -> ObservedTransition:
+        """Returns when the condition ``so`` became true, in seconds after ``since`` or the start of the fault."""
         return self.recorder.moment(so, since=self.began if since is None else since)
 
 
@@ -187,7 +192,7 @@ def kubelet(
             cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within
         )
         with experiment.running() as running:
-            loss.began = running.report.injected[0]
+            loss.began, _ = running.report.injected
             with traffic.fault("kubelet") as injected:
                 injected(*running.report.injected)
                 _await_evictions(loss)
@@ -204,7 +209,7 @@ def kubelet(
 
             stateful = [affected for affected in loss.shares if affected.stateful]
             if stateful:
-                # restoring the kubelet needs it too.
+                # The taint declares that the node is off, so power it off first.
                 stack.callback(cluster.faults.resume_heartbeat, node)
                 cluster.faults.stop_heartbeat(node)
                 with _tainted_out_of_service(cluster, loss):
@@ -264,6 +269,7 @@ def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
 
 
 def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:
+    """Records each workload that has ready pods on the node, with its toleration and its claims."""
     for workload in inventory.scalable:
         pods = [p for p in loss.recorder.last.of(workload) if p.node == loss.node and p.ready]
         if not pods:
@@ -293,7 +299,10 @@ def _claim_uids(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
 
 @contextmanager
 def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[None]:
-    """The journal records how to remove the taint."""
+    """Gives the node the out-of-service taint during the block.
+
+    The journal records how to remove the taint.
+    """
     nodes = cluster.resource("v1", "Node")
     taints = nodes.get(loss.node)["spec"].get("taints") or []
     # Taints for node conditions belong to the node controller, which sets them again as needed.
@@ -350,6 +359,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
         if not affected.stateful:
             continue
 
+        # A replacement before the node was declared lost ran beside the original pod.
         early = loss.moment(lambda state, s=affected: bool(s.successors(state)))  # type: ignore[misc]
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
@@ -376,6 +386,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
             )
             continue
 
+        # That no second pod appeared proves something only if the first had been evicted for a while.
         evicted = loss.moment(affected.left)
         if evicted.hi is None or evicted.hi + HOLD_BEFORE_TAINT > declared:
             judge.inconclusive(affected.workload, _inconclusive_reason(loss, affected))
@@ -390,6 +401,7 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
 
 
 def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWorkload) -> None:
+    """Checks that the pods were recreated in time after the taint, and kept their claims."""
     workload = affected.workload
     recreated = loss.moment(affected.is_recreated, since=loss.declared)
     kept = {

@@ -135,14 +135,16 @@ def _target_pods(
         service = _create_service(
             cluster, namespace, labels, type="NodePort", externalTrafficPolicy="Local"
         )
-        address = node_address(cluster, [node], (), int(service["spec"]["ports"][0]["nodePort"]))
+        node_port = int(service["spec"]["ports"][0]["nodePort"])
+        address = node_address(cluster, [node], (), node_port)
         if address is None:
             raise Inconclusive(
                 f"node {node['metadata']['name']} cannot be reached from this machine"
             )
 
         pods.append(pod)
-        targets.append(ReachablePod(labels, f"http://{address[0]}:{address[1]}/hostname", service))
+        host, port = address
+        targets.append(ReachablePod(labels, f"http://{host}:{port}/hostname", service))
 
     with escape_pods.running(cluster, pods):
         yield targets[0], targets[1]
@@ -172,6 +174,7 @@ def _cross_node_probes(
         usable.node for usable in probe_pods.usable_nodes(cluster) if usable.node != node
     ]
     remote_labels = {LABEL: nonce("far")}
+    # Each direction: its subject, the Service to request, and the node and labels of the client pod.
     routes = list[tuple[str, Object, str, dict[str, str]]]()
     if other_nodes:
         routes = [
@@ -197,7 +200,8 @@ def _cross_node_probes(
         problem = ""
         for subject, service, node_name, labels in routes:
             address = service["spec"]["clusterIP"]
-            url = f"http://{f'[{address}]' if ':' in address else address}/echo?msg={NONCE}"
+            host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
+            url = f"http://{host}/echo?msg={NONCE}"
             try:
                 if not problem:  # the second probe targets the pod of the first
                     target = inside(

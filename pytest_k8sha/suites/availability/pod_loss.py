@@ -52,6 +52,7 @@ class PodTarget:
         return f"{self.workload.namespace}/{self.name}"
 
     def record_pod(self, frame: ClusterState) -> None:
+        """Remembers the pod's state before the fault, so that `whole` can tell it from its replacement."""
         self.pod = next((pod for pod in frame.of(self.workload) if pod.name == self.name), None)
 
     def whole(self, frame: ClusterState, action: str) -> bool:
@@ -59,10 +60,12 @@ class PodTarget:
         ready_pods = {pod.uid: pod for pod in frame.ready(self.workload)}
         if self.pod is not None:
             survivor = ready_pods.get(self.pod.uid)
-            if survivor is not None and (
-                action == "delete" or survivor.restarts <= self.pod.restarts
-            ):
-                return False
+            # For a moment after the fault, the old pod is still reported as ready. A deleted pod
+            # must be gone, and a killed container must have restarted.
+            if survivor is not None:
+                has_restarted = survivor.restarts > self.pod.restarts
+                if action == "delete" or not has_restarted:
+                    return False
 
         return len(ready_pods) >= self.workload.replicas
 
@@ -126,6 +129,7 @@ def confirmed_targets(
 def await_replicas(
     recorder: StateRecorder, targets: Sequence[PodTarget], action: str, timeout: float
 ) -> None:
+    """Waits until every targeted workload has all its replicas ready again, or the timeout has passed."""
     goal = "all replicas of every workload are ready again"
     recorder.until(
         lambda state: all(target.whole(state, action) for target in targets),
@@ -178,9 +182,8 @@ def remove(
     """
     require_workloads(inventory)
     targets = choose_targets(inventory)
-    report_untouched(
-        judge, [*inventory.scalable, *(w for w in inventory.workloads if not w.replicas)], targets
-    )
+    scaled_to_zero = [workload for workload in inventory.workloads if not workload.replicas]
+    report_untouched(judge, [*inventory.scalable, *scaled_to_zero], targets)
     if not targets:
         return
 
@@ -197,7 +200,7 @@ def remove(
 
         removal = experiment(cluster, action, action, targets, threshold)
         with traffic.during(action, removal.judged(judge)):
-            started_at = removal.report.injected[0]
+            started_at, _ = removal.report.injected
             targets = confirmed_targets(judge, targets, removal.report.targets)
             traffic.touched = {str(target.workload) for target in targets}
             await_replicas(recorder, targets, action, threshold.within)
@@ -257,6 +260,7 @@ def _judge_recovery(
     last: ClusterState,
     action: str,
 ) -> None:
+    """Checks the time until the target's workload had all its replicas ready again."""
     rule = f"all replicas are ready again within {threshold.within:g} s ({threshold.source})"
     observation = transition.describe("fully ready again")
     if transition.hi is None:
@@ -326,7 +330,7 @@ def unready(
             target.record_pod(recorder.last)
 
         with freeze.judged(judge):
-            started_at = freeze.report.injected[0]
+            started_at, _ = freeze.report.injected
             frozen = confirmed_targets(judge, targets, freeze.report.targets)
             backends = _backends(frontends, frozen)
 
@@ -364,6 +368,7 @@ def _backends(
 
 
 def _endpoints(state: ClusterState, frontend: service_frontends.ServiceFrontend) -> frozenset[str]:
+    """Returns the UIDs of the pods that the Service sends requests to."""
     return state.serving.get((frontend.namespace, frontend.name), frozenset())
 
 
@@ -376,6 +381,11 @@ def _judge_unready(
     threshold: TrialThreshold,
     kills: Mapping[str, str],
 ) -> None:
+    """Checks that a frozen pod left the Service's endpoints in time, and returned without a restart.
+
+    ``times`` holds when the pod was frozen and when it was thawed. ``kills`` is from
+    `liveness_kills`.
+    """
     started_at, thawed = times
     removed = recorder.moment(
         lambda state: pod.uid not in _endpoints(state, frontend), since=started_at

@@ -47,7 +47,12 @@ _POLL_INTERVAL = 0.15
 
 @dataclass
 class AffectedWorkload:
-    """A workload with pods on the lost node: their names, their longest toleration of the loss, and observations."""
+    """A workload with pods on the lost node, and what was observed of it.
+
+    ``workload`` is None for the canary. ``names`` are its pods on the node, and ``wanted`` is its
+    number of replicas. ``tolerated`` is the longest time, in seconds, for which one of those pods
+    tolerates the loss; None is for ever.
+    """
 
     name: str
     workload: Workload | None
@@ -57,7 +62,9 @@ class AffectedWorkload:
     evicted: ObservedTransition = field(default_factory=ObservedTransition)
     replaced: ObservedTransition = field(default_factory=ObservedTransition)
     least: int = 1_000_000
+    """The lowest number of ready pods on other nodes in any poll. The default is above any real count."""
     waiting: str = ""
+    """Why one of its pods was unschedulable at the last poll; empty if none was."""
 
     @property
     def stateful(self) -> bool:
@@ -167,6 +174,7 @@ class Rescheduling:
         self.engine = _NotReadyTimer(cluster)
 
     def run(self) -> None:
+        """Stops the nodes, judges the replacement of their pods, and starts them again."""
         cluster = self._loss.cluster
         domain = self._loss.place
         noticed = NOT_READY_TIMEOUT + NODE_EVICTION_INTERVAL * (len(domain.nodes) - 1)
@@ -274,6 +282,12 @@ def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, 
 
 @dataclass
 class _Loss:
+    """Follows the pods of one lost node or zone (``place``), and judges their replacement.
+
+    ``begun`` is when the fault began, on the monotonic clock. ``others`` holds the Ready condition
+    of every other node before the fault.
+    """
+
     cluster: Cluster
     judge: Judge
     namespace: str
@@ -315,10 +329,12 @@ class _Loss:
             self._wait(are_replaced, self._remaining, tracked)
 
     def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
+        """Judges each workload, provided that the canary (``control``) was replaced."""
         description = f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
         if self.judge.control(control.done, description):
             self.measure("canary replaced after", control.replaced)
 
+        # If another node's readiness changed too, a missing replica may not be due to this loss.
         now = _other_node_conditions(self.cluster, self.place.nodes)
         changed = {
             name: now.get(name, "gone")
@@ -412,6 +428,7 @@ class _Loss:
         ]
 
     def _judge_workload(self, subject: AffectedWorkload) -> None:
+        """Checks that a workload's lost pods were replaced in time, or that a StatefulSet kept a ready replica."""
         judge = self.judge
         where = f"its pod on {self.place}"
         progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
@@ -459,6 +476,7 @@ class _Loss:
             duration.judge(judge, seen=progress, rule=rule, remedy=remedy)
 
     def measure(self, name: str, transition: ObservedTransition, since: float = 0.0) -> None:
+        """Records the time of a transition, if it happened."""
         if transition.hi is not None:
             lo = round(max(0.0, transition.lo - since), 2)
             hi = round(transition.hi - since, 2)

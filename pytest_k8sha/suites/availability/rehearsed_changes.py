@@ -32,6 +32,7 @@ def require_change(whatif: WhatIf) -> Path:
 
 
 def rehearse(cluster: Cluster, whatif: WhatIf, stack: ExitStack | None = None) -> Rehearsal:
+    """Applies the change to a copy of the cluster, and returns the result that the checks share."""
     from pytest_k8sha.whatif.change import rehearsal
 
     change = require_change(whatif)

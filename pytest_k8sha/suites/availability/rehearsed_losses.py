@@ -40,7 +40,7 @@ _OF_DRAINS = (
     *(Cause("drain-stops", code=code) for code in _STOPS),
 )
 LAST_SWEEP: WeakKeyDictionary[Cluster, Sweep] = WeakKeyDictionary()
-"""The rehearsal of the patches reuses its outcomes."""
+"""The latest sweep of each cluster. The rehearsal of suggested patches reuses its outcomes."""
 
 
 class Sweeps:
@@ -50,6 +50,7 @@ class Sweeps:
         self._sweeps: dict[str, Sweep] = {}
 
     def of(self, cluster: Cluster) -> Sweep:
+        """Returns the cluster's sweep, which rehearses scenarios on a copy. The first call reads the cluster."""
         from pytest_k8sha.clusters.providers.twin import reader
         from pytest_k8sha.whatif.sweep import Sweep
 
@@ -64,7 +65,8 @@ class Sweeps:
 
     def close(self) -> None:
         while self._sweeps:
-            self._sweeps.popitem()[1].close()
+            _, sweep = self._sweeps.popitem()
+            sweep.close()
 
 
 @_check(
@@ -116,9 +118,8 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
 
     _rehearse_and_judge(judge, sweep, zones, namespaces)
-    for node in sorted(
-        sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))
-    ):
+    zoned_nodes = {node for zone in zones for node in zone.nodes}
+    for node in sorted(sweep.source.control_plane.nodes.difference(zoned_nodes)):
         reason = "it runs the control plane but has no zone label, so it is assumed to stay up"
         judge.skipped(ObjectRef("Node", node), reason)
 
@@ -216,6 +217,7 @@ def require_selection(whatif: WhatIf) -> None:
 def _rehearse_and_judge(
     judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]
 ) -> None:
+    """Runs the scenarios on the copy and reports their outcomes. Lists what they do not cover as skipped."""
     from pytest_k8sha.clusters.providers.twin.gaps import gaps
 
     source = sweep.source

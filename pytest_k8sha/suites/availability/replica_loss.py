@@ -55,6 +55,7 @@ class ReplicaFault:
     watched: float = 0.0
 
     def order(self, pods: Sequence[Object], threshold: TrialThreshold) -> ExperimentSpec:
+        """Returns the specification of the experiment that removes these pods."""
         namespaces = [pod["metadata"]["namespace"] for pod in pods]
         names = {name_of(pod) for pod in pods}
         accept = ["system", *CHECK_RISKS, "empty"]
@@ -73,6 +74,7 @@ class ReplicaSequence:
     """The ready pods behind a Service, sorted by name, which is the order in which they are stopped."""
 
     asked: ServiceProbe
+    """The Service, and the requests that are sent to it."""
     pods: list[Object]
 
     def whole(self, cluster: Cluster, turn: int) -> bool:
@@ -116,6 +118,7 @@ def lose_replicas(
                 target.subject, f"only {MAX_PODS} of {len(pods)} pods of {service} are stopped"
             )
 
+    # The first turn stops the first pod of every Service, the second turn the second, and so on.
     for turn in range(MAX_PODS):
         pending = [sequence for sequence in sequences if turn < len(sequence.pods)]
         sequences = [sequence for sequence in pending if sequence.whole(cluster, turn)]
@@ -171,9 +174,9 @@ def _lose(
             live.hold(loss.watched)
         measurement.await_recovery(threshold.within)
 
-    hit = {target.uid for target in removal.report.targets}
+    removed_uids = {target.uid for target in removal.report.targets}
     for sequence, probe in running:
-        if sequence.pods[turn]["metadata"]["uid"] in hit:
+        if sequence.pods[turn]["metadata"]["uid"] in removed_uids:
             description = f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}"
             probe.judge(
                 judge,

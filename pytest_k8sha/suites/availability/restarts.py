@@ -1,4 +1,9 @@
-"""Checks that each running workload would start again."""
+"""Checks that each running workload would start again.
+
+A running pod hides many problems: its ConfigMap may be deleted, or a new policy may reject its
+replacement. `Restarts` predicts the next pod of each workload, and each check applies one rule to
+those pods. Nothing is restarted.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +61,7 @@ class Restarts:
         self.skipped = [prediction for prediction in predictions if isinstance(prediction, Finding)]
 
     def apply(self, judge: Judge, rule: Callable[[NextPod], Iterable[Finding]]) -> None:
-        """Apply a rule to each pod. An error affects only the workloads that need the failed request."""
+        """Applies a rule to each pod. An error affects only the workloads that need the failed request."""
         for pod in self.pods:
             try:
                 judge.add(rule(pod))
@@ -65,6 +70,7 @@ class Restarts:
         judge.add(self.skipped)
 
     def admission(self) -> Admission:
+        """Returns the admission rules for this cluster. They use dry runs only if the run's ceiling allows that."""
         cluster = self.cluster
         source = _source_of_copy(self.cluster)
         if source:
@@ -85,6 +91,7 @@ class Restarts:
 
 
 def _source_of_copy(cluster: Cluster) -> About | None:
+    """Returns what a copy knows about the cluster that it was made from, or None for any other cluster."""
     if cluster.state.provider != "twin":
         return None
     from pytest_k8sha.clusters.providers.twin.provider import about
@@ -93,13 +100,18 @@ def _source_of_copy(cluster: Cluster) -> About | None:
 
 
 def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
+    """Lists the objects of a kind; for Secrets and ConfigMaps, only their keys.
+
+    Raises `Inconclusive` if they were not copied or their API is unavailable, because an empty list
+    would mean that they do not exist.
+    """
     source = _source_of_copy(cluster)
     if source:
-        # The copy may not serve the kind.
+        # The copy may not serve the kind, so its plural is derived from its name:
+        # NetworkPolicy becomes networkpolicies, and StorageClass becomes storageclasses.
         plural = re.sub("y$", "ie", re.sub("s$", "se", kind.lower())) + "s"
-        reason = source.unread.get(f"{plural}.{group}".rstrip(".")) or source.unread.get(
-            f"*.{group}"
-        )
+        resource = f"{plural}.{group}".rstrip(".")
+        reason = source.unread.get(resource) or source.unread.get(f"*.{group}")
         if reason:
             raise Inconclusive(f"they were not copied ({reason})")
     if kind in {"Secret", "ConfigMap"}:
@@ -386,7 +398,10 @@ def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> No
 
 
 def allowed_registries(hosts: Collection[str]) -> Registries:
-    """Raises `NotEvaluated` unless the user allowed a registry."""
+    """Returns the registries that may be contacted, with the credentials of ``REGISTRY_AUTH_FILE``.
+
+    Raises `NotEvaluated` unless the user allowed a registry.
+    """
     if not hosts:
         raise NotEvaluated(
             "registries are contacted only on request", remedy="add --check-registry HOST"

@@ -125,20 +125,21 @@ def roll_out_unpullable_image(
         rollouts = updates.roll_out_unpullable_image(recorder)
         started = clock.now()
         earliest = started + MIN_STALL_SECONDS
+
+        def all_stalled(state: ClusterState) -> bool:
+            if state.asked <= earliest:
+                return False
+            return all(rollout.pods_without_image(state) for rollout in rollouts)
+
         recorder.until(
-            lambda state: (
-                state.asked > earliest
-                and all(rollout.pods_without_image(state) for rollout in rollouts)
-            ),
-            timeout=threshold.within,
-            what="every rollout is stalled on its image",
+            all_stalled, timeout=threshold.within, what="every rollout is stalled on its image"
         )
-        stalled = recorder.frames
+        states = recorder.frames
         rollbacks = updates.roll_back(recorder)
         updates.wait(recorder, rollbacks, timeout=threshold.within)
 
     for rollout in rollouts:
-        _judge_stalled(judge, rollout, stalled)
+        _judge_stalled(judge, rollout, states)
 
     for rollout in rollbacks:
         _judge_completion(judge, rollout, "rollback", threshold)
@@ -160,9 +161,8 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
     """Checks that ready replicas remained in the last recorded state of the stalled rollout."""
     stalled = next((state for state in reversed(states) if rollout.pods_without_image(state)), None)
     if stalled is None:
-        reasons = "; ".join(
-            sorted({pod.trouble for pod in states[-1].of(rollout.workload) if pod.trouble})
-        )
+        last_pods = states[-1].of(rollout.workload)
+        reasons = "; ".join(sorted({pod.trouble for pod in last_pods if pod.trouble}))
         observation = (
             f"no new pod was seen to wait for {UNPULLABLE_IMAGE} while no old pod was terminating"
         )
@@ -208,7 +208,9 @@ def _select_workloads(
     chosen = []
     served = {str(frontend.workload) for frontend in frontends}
     for workload in inventory.scalable:
-        reason = skip_reason(workload) or ("" if str(workload) in served else NO_FRONT)
+        reason = skip_reason(workload)
+        if not reason and str(workload) not in served:
+            reason = NO_FRONT
         if reason:
             judge.skipped(workload, reason)
         else:

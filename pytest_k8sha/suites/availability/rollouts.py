@@ -1,4 +1,8 @@
-"""Starts rollouts by patching pod templates, waits for them, and rolls them back."""
+"""Starts rollouts by patching pod templates, waits for them, and rolls them back.
+
+Each patch is recorded in the undo journal before it is sent, so that it can be undone even if the
+run is killed.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder
 
 STAMP = "k8sha.dev/restarted"
+"""The annotation of the pod template that is changed to start a rollout."""
 
 UNPULLABLE_IMAGE = "registry.invalid/k8sha/nobody-has-it:1"
 """An image that no node can pull: names under ``invalid`` never resolve (RFC 6761)."""
@@ -48,11 +53,13 @@ class Rollout:
 
     @property
     def seconds(self) -> float:
+        """How long the rollout took, or has taken so far."""
         return (self.ended or clock.now()) - self.began
 
     def pods_without_image(self, frame: ClusterState) -> list[PodState]:
         """Returns the new pods that wait for an image that cannot be pulled, once no old pod is being deleted."""
         pods = frame.of(self.workload)
+        # `asked` is the time at which the state was read, and a pod that is `leaving` is terminating.
         if frame.asked < self.began or any(pod.leaving for pod in pods):
             return []
         return [
@@ -71,6 +78,7 @@ class RolloutManager:
         self.workloads = [w for w in workloads if w.kind in KINDS]
         self._lock = ClusterLock(cluster, "update", seconds)
         self._stack = ExitStack()
+        # By API path: the rollout, its entry in the undo journal, and the function that rolls it back.
         self._changed: dict[str, tuple[Rollout, int, Callable[[], None]]] = {}
         self.refused: list[tuple[Workload, str]] = []
         """Workloads whose template the API server would not change, and why."""
@@ -104,7 +112,7 @@ class RolloutManager:
         started: list[Rollout] = []
         for workload in self.workloads:
             deployment = {"name": workload.name, "namespace": workload.namespace}
-            # There may be a newer release.
+            # Read it again: a release may have changed it since the inventory was read.
             current = Workload(self._cluster.resource("apps/v1", "Deployment").get(**deployment))
             entry_id = undo.begin(self._cluster, str(workload), way={"of": IMAGES, **deployment})
             roll_back = partial(remove_init_container, self._cluster, deployment)
@@ -119,12 +127,12 @@ class RolloutManager:
         workload: Workload,
         change: Object,
         entry_id: int,
-        back: Callable[[], None],
+        restore_template: Callable[[], None],
     ) -> list[Rollout]:
         """Patches the template and returns the rollout that started, or an empty list if the patch was rejected."""
         rollout = _begin(workload, recorder.last)
         path = self._path(workload)
-        self._changed[path] = (rollout, entry_id, back)
+        self._changed[path] = (rollout, entry_id, restore_template)
         try:
             self._patch(path, change)
         except ApiError as error:
@@ -136,16 +144,20 @@ class RolloutManager:
         return [rollout]
 
     def roll_back(self, recorder: StateRecorder | None = None) -> list[Rollout]:
-        """Rolls every template back; pods from before the rollout may stay. Raises `EnvironmentFailure` after all
-        attempts; a failed rollback can be repeated."""
+        """Restores every changed template, and returns the rollouts that this starts.
+
+        If one cannot be restored, raises `EnvironmentFailure` after trying the others. The call can
+        then be repeated.
+        """
         started = []
         errors = []
-        for path, (rollout, entry_id, rollback_patch) in list(self._changed.items()):
+        for path, (rollout, entry_id, restore_template) in list(self._changed.items()):
             rollback = _begin(rollout.workload, recorder.last if recorder else None)
+            # Pods from before the rollout already have the restored template, so they may stay.
             rollback.old -= rollout.old
             started.append(rollback)
             try:
-                rollback_patch()
+                restore_template()
             except K8shaError as error:
                 errors.append(f"{rollout.workload}: {error}")
                 continue
@@ -201,7 +213,7 @@ def _unpullable_patch(workload: Workload) -> dict[str, Any]:
     copies the first container's security context and resources, which policies and quotas already admit."""
     first = workload.containers[0]
     inherited = {key: first[key] for key in ("securityContext", "resources") if key in first}
-    # Without an order, it would come last.
+    # Without $setElementOrder, the added init container would come last.
     order = [{"name": name} for name in (INIT_CONTAINER, *_init_container_names(workload))]
     pod: dict[str, Any] = {
         "$setElementOrder/initContainers": order,
@@ -228,6 +240,7 @@ def remove_init_container(cluster: Cluster, undo_entry: Mapping[str, Any]) -> No
 
 
 def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
+    """Returns a rollout that starts now, and must replace the workload's pods in ``state``."""
     old = frozenset(pod.uid for pod in state.of(workload)) if state else frozenset()
     return Rollout(workload, began=clock.now(), old=old)
 
@@ -247,6 +260,8 @@ def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterStat
         reasons = {pod.trouble for pod in state.of(workload) if pod.trouble}
         details = f": {'; '.join(sorted(reasons))}" if reasons else ""
         return f"{updated} of {replicas} replicas updated, {ready} ready, {total} in total{details}"
+    # The status does not count terminating pods, but they can still lose requests. A state that was
+    # read before the rollout began says nothing about them.
     if state.asked < rollout.began or any(pod.uid in rollout.old for pod in state.of(workload)):
         return "old pods are still stopping"
     return ""

@@ -41,14 +41,15 @@ _POLL_INTERVAL = 0.5
 
 @dataclass(eq=False)
 class Scaled:
-    """An autoscaler, its workload and the frontend that gets the load. Times are relative to the start or the end of
-    the load."""
+    """An autoscaler under test, with its workload, the frontend that gets the load, and what was observed."""
 
     scaler: Object
     workload: Workload
     front: ServiceFrontend
     before: int = 0
+    """The number of ready replicas before the load."""
     replicas: int = 0
+    """The number of ready replicas at the last poll."""
     load: float = 0.0
     """The highest utilization that the autoscaler has reported, as a ratio to its target. Its tolerance is 0.1."""
     inactive: str = ""
@@ -56,14 +57,18 @@ class Scaled:
     asked: float = 0.0
     """When the last poll started, on the monotonic clock."""
     risen: ObservedTransition = field(default_factory=ObservedTransition)
+    """When more replicas were ready, in seconds after the start of the load."""
     fallen: ObservedTransition = field(default_factory=ObservedTransition)
+    """When they were removed again, in seconds after the end of the load."""
 
     @property
     def most(self) -> int:
+        """The autoscaler's maxReplicas."""
         return int(self.scaler["spec"]["maxReplicas"])
 
     @property
     def window(self) -> float:
+        """The stabilization window for scaling down, in seconds."""
         return float(scale_down.window(self.scaler))
 
     def look(self, cluster: Cluster) -> None:
@@ -89,7 +94,7 @@ class Scaled:
         self.load = max([self.load, *_utilization_ratios(self.scaler)])
 
 
-def _targets(scaler: Object) -> dict[str, float]:
+def _cpu_targets(scaler: Object) -> dict[str, float]:
     """Returns the target CPU utilization, as a percentage of the requests, by metric type."""
     targets = {}
     for metric in (scaler.get("spec") or {}).get("metrics") or []:
@@ -101,7 +106,8 @@ def _targets(scaler: Object) -> dict[str, float]:
 
 
 def _utilization_ratios(scaler: Object) -> Iterator[float]:
-    targets = _targets(scaler)
+    """Yields the current CPU utilization of each metric, divided by its target."""
+    targets = _cpu_targets(scaler)
     for metric in (scaler.get("status") or {}).get("currentMetrics") or []:
         resource = metric.get("resource") or metric.get("containerResource") or {}
         utilization = (resource.get("current") or {}).get("averageUtilization")
@@ -144,11 +150,11 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     autoscalers = list(_testable(judge, inventory))
     deadline = clock.Deadline(METRICS_TIMEOUT)
 
-    def measurable(autoscaler: Scaled) -> bool:
+    def is_active_or_overdue(autoscaler: Scaled) -> bool:
         created = autoscaler.scaler["metadata"]["creationTimestamp"]
         return not autoscaler.inactive or (deadline.passed and age(created) > WARMUP_SECONDS)
 
-    _poll_until(cluster, autoscalers, measurable, WARMUP_SECONDS)
+    _poll_until(cluster, autoscalers, is_active_or_overdue, WARMUP_SECONDS)
     tested = [autoscaler for autoscaler in autoscalers if _can_scale_up(judge, autoscaler)]
     if not tested:
         return
@@ -157,10 +163,10 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
 
     def has_risen(autoscaler: Scaled) -> bool:
-        return _record(
-            autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before
-        )
+        has_more = autoscaler.replicas > autoscaler.before
+        return _record(autoscaler, autoscaler.risen, started_at, happened=has_more)
 
+    # These requests are only load, so they have no availability objective.
     with Traffic(cluster, frontends, replace(threshold, objective_text="")) as traffic:
         reached = {str(frontend) for frontend, _ in traffic.probes}
         _poll_until(cluster, tested, has_risen, threshold.within)
@@ -170,12 +176,12 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     ended = clock.now()
     scaled_up = [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
     longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
-    _poll_until(
-        cluster,
-        scaled_up,
-        lambda a: _record(a, a.fallen, ended, so=a.replicas <= a.before),
-        longest,
-    )
+
+    def has_fallen(autoscaler: Scaled) -> bool:
+        is_back = autoscaler.replicas <= autoscaler.before
+        return _record(autoscaler, autoscaler.fallen, ended, happened=is_back)
+
+    _poll_until(cluster, scaled_up, has_fallen, longest)
     for autoscaler in tested:
         _judge(judge, autoscaler, threshold)
 
@@ -189,7 +195,7 @@ def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
             f"{target['kind']} {meta['namespace']}/{target['name']}"
         )
         frontend = next(iter(service_frontends.of(inventory, workload)), None) if workload else None
-        if not _targets(scaler):
+        if not _cpu_targets(scaler):
             judge.skipped(
                 scaler, "it does not scale on CPU utilization, so requests cannot trigger it"
             )
@@ -204,6 +210,7 @@ def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
 
 
 def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
+    """Records the initial replica count, and returns whether load could raise it. Reports why not."""
     autoscaler.before = autoscaler.replicas
     name = Subject(autoscaler.scaler)
     if autoscaler.inactive:
@@ -241,17 +248,21 @@ def _poll_until(
     )
 
 
-def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:
+def _record(
+    autoscaler: Scaled, transition: ObservedTransition, since: float, *, happened: bool
+) -> bool:
     """Records the last poll, and returns whether the transition has happened."""
-    transition.look(so=so, asked=autoscaler.asked - since, answered=clock.now() - since)
+    transition.look(so=happened, asked=autoscaler.asked - since, answered=clock.now() - since)
     return transition.hi is not None
 
 
 def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
+    """Checks the time that the autoscaler took to scale up and, if it did, to scale down."""
     name = Subject(autoscaler.scaler)
     limit = threshold.within
     load = f"{autoscaler.front.load:g} requests per second were {100 * autoscaler.load:.0f} % of its target"
     rule = f"load adds replicas within {limit:g} s ({threshold.source}), and they are removed when it ends"
+    # By default, an autoscaler ignores a utilization within 10 % of its target.
     if autoscaler.risen.hi is None and autoscaler.load <= 1.1:
         annotation = f"the annotation {service_frontends.LOAD} of {autoscaler.front}"
         judge.inconclusive(

@@ -130,12 +130,14 @@ def delete_session_pods(
             for session in sessions
             if session.others
         ]
+        # First replace another pod: the client must stay where it is.
         delete(other_pods, action="delete")
         sessions = [
             s
             for s in sessions
             if _has_recovered(judge, recorder.last, s) and _await_responses(judge, s)
         ]
+        # Then kill the client's own pod: the client must move once.
         affine_pods = [PodTarget(session.front.workload, session.home) for session in sessions]
         lost, confirmed = delete(affine_pods, action="kill")
 
@@ -149,6 +151,7 @@ def delete_session_pods(
 def _find_session(
     judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe: Probe
 ) -> ClientSession | None:
+    """Returns the client's session on a Service, or None after reporting that the responses name no pod."""
     instance, affine_pod = answering_pod(state, frontend, probe)
     if not affine_pod:
         remedy = f"specify the location with the annotation {service_frontends.INSTANCE}"

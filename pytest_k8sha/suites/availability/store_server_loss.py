@@ -86,6 +86,7 @@ class LedgerReader(Poller):
         self.samples: list[Sample] = []
 
     def look(self) -> float:
+        """Reads one write, and returns the seconds until the next read is due."""
         sent = clock.now()
         acknowledged = self._ledger.acknowledged()
         if acknowledged:
@@ -102,7 +103,11 @@ class LedgerReader(Poller):
 
 
 class ServerLossTrial:
-    """Requests must succeed again within ``limit`` seconds of each fault. The caller holds the `ClusterLock`."""
+    """Stops up to two servers of a store, starts them again, and judges its requests and objects in each phase.
+
+    Requests must succeed again within ``limit`` seconds of each fault. The caller holds the
+    `ClusterLock`.
+    """
 
     def __init__(
         self, store: QuorumStore, ledger: Ledger, judge: Judge, limit: float, remedies: Remedies
@@ -116,7 +121,7 @@ class ServerLossTrial:
         self._samples = {"writes": ledger.samples, "reads": self._reader.samples.copy}
 
     def run(self, cluster: Cluster, victims: Sequence[tuple[Object, Object]]) -> None:
-        """``victims`` are one or two pods, each with the container of its server."""
+        """Runs the experiment. ``victims`` are one or two pods, each with the container of its server."""
         lost: list[Object] = []
         with Measurement() as measurement:
             measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
@@ -137,7 +142,7 @@ class ServerLossTrial:
             if len(lost) == 1:
                 reason = (
                     "one lost server already stops requests"
-                    if victims[1:]
+                    if len(victims) > 1
                     else "it has too few servers"
                 )
                 self._judge.skipped(Subject(f"{self._store}: {PHASES[1]}", self._store), reason)
@@ -220,6 +225,8 @@ class ServerLossTrial:
         return recovery.bounded
 
     def _await_success(self, fault: Fault, operations: Collection[str]) -> bool:
+        """Waits until the operations succeed again after the fault. Returns whether they did."""
+
         def is_steady() -> bool:
             return all(
                 Outage(self._samples[operation]()).recovery_of(fault).bounded

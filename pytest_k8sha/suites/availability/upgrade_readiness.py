@@ -31,7 +31,11 @@ def planned(
     namespaces: Sequence[str],
     snapshots: dict[str, ClusterSnapshot],
 ) -> Upgrade:
-    """``snapshots`` lets the checks of one cluster share a snapshot."""
+    """Returns the upgrade that ``--upgrade`` names. Raises `NotEvaluated` without one, and `Inconclusive` for a
+    downgrade.
+
+    ``snapshots`` lets the checks of one cluster share a snapshot.
+    """
     from pytest_k8sha.clusters.providers.twin import reader
 
     if not whatif.upgrade:
@@ -93,6 +97,7 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     _report_unknown_version(judge, upgrade)
     removals = removed_apis.between(upgrade.current, upgrade.target)
     if cluster.state.provider == "twin":
+        # The copy does not show what its source serves, so each beta version is assumed to be served.
         served = [removal for removal in removals if "beta" in removal.version]
         metrics = ""
         reason = "a copy does not have the metrics of its source"
@@ -230,6 +235,7 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
 
 
 def _report_unknown_version(judge: Judge, upgrade: Upgrade) -> None:
+    """Makes the check inconclusive if the target is newer than the versions whose removals are known."""
     if upgrade.target > versions.NEWEST:
         reason = f"removals are known only up to 1.{versions.NEWEST}; update pytest-k8sha"
         judge.inconclusive(ObjectRef.for_name(f"Kubernetes 1.{upgrade.target}"), reason)

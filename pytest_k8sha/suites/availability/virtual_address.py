@@ -49,13 +49,17 @@ READ_TIMEOUT = 10.0
 PAUSE = 0.2
 """Seconds between two readings."""
 _RUNNING = "k8sha-proxy-runs"
+# Matches "inet 10.0.0.5" and "inet6 fd00::5" in the output of `ip -o address show`.
 _ADDRESS = re.compile(r"\binet6? ([0-9a-f.:]+)")
 
 
 @dataclass(frozen=True)
 class Reading:
-    """The state of all hosts, each read at some time between ``began`` and ``ended``. ``errors`` has the hosts that
-    could not be read."""
+    """The state of all hosts, each read at some time between ``began`` and ``ended``.
+
+    ``holders`` are the hosts that have the virtual address, ``stopped`` those whose proxy does not
+    run, and ``errors`` those that could not be read.
+    """
 
     began: float
     ended: float
@@ -223,7 +227,10 @@ def _observe(hosts: BalancerHosts) -> list[Reading]:
 
 
 def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> str:
-    """Returns the holder if the address can be expected to move; otherwise reports why not."""
+    """Checks that exactly one host holds the address, and that every proxy runs.
+
+    Returns that host if its proxy may be stopped, and an empty string otherwise.
+    """
     subject = ObjectRef.for_name(f"virtual address {hosts.plan.address}")
     last = readings[-1]
     for host in last.stopped:
@@ -250,6 +257,7 @@ def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading])
 
 
 def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> bool:
+    """Returns whether two hosts held the address for longer than a handover, and fails the check if so."""
     seconds, holders = longest_overlap(readings)
     if seconds > HANDOVER:
         observation = (
@@ -371,6 +379,7 @@ def _judge_time(
 
 
 def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> None:
+    """Checks that two hosts never held the address together, and that the readings were frequent enough to tell."""
     subject = ObjectRef.for_name(f"holders of {hosts.plan.address}")
     gap = longest_gap(readings)
     judge.measure(f"{subject}: longest time between two readings", round(gap, 2), "s")

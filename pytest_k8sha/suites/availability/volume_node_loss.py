@@ -1,8 +1,9 @@
 """Powers off the node of a pod that writes to a volume, and measures when the data is back on another node.
 
-Left alone, Kubernetes does not do that in useful time. It evicts the pod after 300 s, the pod then stays Terminating
-and keeps its volume, and a volume whose pod is gone is detached by force only after another 6 minutes. The trial
-shortens these steps to measure the storage, and its findings say so.
+Left alone, Kubernetes does not move the volume in useful time. It evicts the pod after 300 s, the
+pod then stays Terminating and keeps its volume, and a volume whose pod is gone is detached by force
+only after another 6 minutes. The experiment shortens these steps to measure the storage, and its
+findings say so.
 """
 
 from __future__ import annotations
@@ -66,12 +67,13 @@ _REPLICATED = (
 
 @dataclass
 class _Case:
-    """The volume of one class. ``is_held``: it stayed attached to the lost node."""
+    """The test volume of one StorageClass, and the writer that writes to it."""
 
     store: VolumeStore
     writer: LedgerWriter
     volume: str
     is_held: bool = False
+    """Whether the volume stayed attached to the lost node."""
 
     def recovery(self, fault: Fault) -> Interval:
         return Outage(self.writer.ledger.samples()).recovery_of(fault)
@@ -175,7 +177,7 @@ def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
         if is_ready(node) and taints.admits(node, [])
     ]
     workers = {name_of(node) for node in nodes} - failure_domains.control_planes(nodes)
-    if not workers or not nodes[1:]:
+    if not workers or len(nodes) < 2:
         raise NotEvaluated(
             "the trial needs a worker node and one more node that are ready and have no taints"
         )
@@ -205,7 +207,7 @@ def _start(
 ) -> _Case | None:
     """Starts the writes to a volume. Returns None after reporting a volume that no other node can mount."""
     _, name, node = where
-    # static volumes need only a name.
+    # Static volumes can name a StorageClass that does not exist.
     storage_class = cluster.resource(_STORAGE, "StorageClass").find(name)
     if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
         raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
@@ -232,12 +234,14 @@ def _start(
             raise Inconclusive(
                 "a pod without root privileges cannot write to its volume"
             ) from error
+        # The volume works, so it and its writer are kept until the measurement ends.
         measurement.enter_context(stack.pop_all())
 
     return _Case(store, writer, name_of(volume))
 
 
 def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: float) -> None:
+    """Powers off the node, waits until the volumes accept writes elsewhere, and judges each of them."""
     experiment = node_fault(
         cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT
     )
@@ -267,6 +271,7 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
             case.is_held = case.volume in attached and not case.recovery(fault).bounded
 
         tainted_after = None
+        # The out-of-service taint makes Kubernetes detach the node's volumes without waiting.
         if limit < UNASSISTED_LIMIT and any(case.is_held for case in cases):
             stack.enter_context(out_of_service.tainted(cluster, node))
             tainted_after = clock.now() - fault.start
@@ -302,6 +307,7 @@ def describe_steps(
 
 
 def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) -> None:
+    """Checks that a volume accepted writes again within ``limit`` seconds, and kept every acknowledged write."""
     store = case.store
     recovery = case.recovery(fault)
     pods = store.pods()

@@ -51,7 +51,7 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
     objects = [obj for key in rules for obj in scope.objects(*key) if not is_being_deleted(obj)]
     require(objects, description)
     for obj in objects:
-        before = len(judge.findings)
+        findings_before = len(judge.findings)
         namespace = obj["metadata"].get("namespace", "")
         try:
             for problem in rules[group_of(obj), obj["kind"]](obj, scope):
@@ -66,7 +66,7 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
         except Skipped as reason:
             judge.skipped(obj, str(reason))
 
-        if len(judge.findings) == before:
+        if len(judge.findings) == findings_before:
             judge.passed(obj, "no problems found")
 
 
@@ -78,11 +78,11 @@ def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:
         if not state:
             raise NoStatus(f"no controller has set the condition {name}")
         if state.get("status") != "True":
-            reason = ": ".join(
-                filter(None, [state.get("reason"), redact_text(state.get("message"))])
-            )
+            details = [state.get("reason"), redact_text(state.get("message"))]
+            reason = ": ".join(filter(None, details))
             message = f"{name} is {state.get('status')}" + (f" ({reason[:300]})" if reason else "")
             yield Problem(message, f"condition:{name}", remedy=remedy)
             return
+        # The field is optional: a condition without it is taken to be current.
         if 0 < state.get("observedGeneration", 0) < obj["metadata"].get("generation", 0):
             raise NoStatus(f"the condition {name} describes an earlier generation of the object")

@@ -1,4 +1,9 @@
-"""The workload of the federation trials, and the outage of a cluster. Every state is read from the members."""
+"""The sample workload that the federation checks distribute through the hub, and the outage of a cluster.
+
+Every state is read from the member clusters, not from what the hub reports. To wait for a state, a
+check passes a function, ``lacks``, that describes what is still missing and returns an empty string
+once the state is reached. `Sample.difference` is such a function.
+"""
 
 from __future__ import annotations
 
@@ -61,6 +66,7 @@ class Sample:
 
     @property
     def limit(self) -> float:
+        """The seconds that a change may take to reach a member."""
         return self.plan.propagation.within + self.delay
 
     @property
@@ -125,6 +131,7 @@ class Sample:
         return began
 
     def find(self, cluster: str, manifest: Object) -> Object | None:
+        """Returns the object of a manifest as it exists in a member, or None."""
         key = Key.of(manifest)
         return (
             self.members[cluster]
@@ -163,6 +170,7 @@ class Sample:
     def miscount(self, total: int, *clusters: str) -> str:
         """Describes the replicas of some clusters, unless they add up to ``total``."""
         counts = {name: self.replicas(name) for name in clusters}
+        # Both the desired and the ready replicas must add up to the total.
         if [sum(column) for column in zip(*counts.values(), strict=True)] == [total, total]:
             return ""
         states = (
@@ -172,9 +180,11 @@ class Sample:
         return f"{total} expected, but {' and '.join(states)}"
 
     def wait(self, lacks: Callable[[], str], began: float) -> Arrival:
+        """Waits until ``lacks`` returns an empty string, and measures the time since ``began``."""
         return measure_arrival(lacks, began, self.limit)
 
     def wait_for_each(self, lacks: Callable[[str], str], began: float) -> dict[str, Arrival]:
+        """Waits for all members in parallel. ``lacks`` gets the name of a member."""
         names = list(self.members)
         arrivals = parallel_map(
             lambda name: self.wait(partial(lacks, name), began), names, workers=len(names)
@@ -182,7 +192,7 @@ class Sample:
         return dict(zip(names, arrivals, strict=True))
 
     def prepare(self, lacks: Callable[[str], str], began: float) -> None:
-        """The positive control of a trial. Raises `Inconclusive` unless every member reaches the state."""
+        """Waits for the initial state, as the positive control. Raises `Inconclusive` if a member does not reach it."""
         for name, arrival in self.wait_for_each(lacks, began).items():
             if not arrival.after.bounded:
                 problem = f"the trial's workload did not start in {name}: {arrival.problem or arrival.lacks}"
@@ -191,6 +201,7 @@ class Sample:
                 )
 
     def reported(self, cluster: str) -> str:
+        """Returns what the engine reports about a member, as a clause to append to a message."""
         return f"; the engine {self.engine.name} reports: {self.engine.status().get(cluster) or 'no problem'}"
 
 
@@ -200,7 +211,11 @@ def _namespace(name: str) -> Object:
 
 @contextmanager
 def temporary_sample(engine: FederationEngine, feature: Feature | None = None) -> Iterator[Sample]:
-    """Raises `NotEvaluated` without an engine that has a hub and the feature. Deletes the objects after the block."""
+    """Yields a sample that is not submitted yet, and deletes its objects after the block.
+
+    Raises `NotEvaluated` if the engine has no hub or lacks the feature, and `Inconclusive` if a
+    cluster is not a member of the hub.
+    """
     if not isinstance(engine, HubEngine):
         problem = f"the engine {engine.name} has no hub"
         raise NotEvaluated(
@@ -272,9 +287,9 @@ class _PlannedOutage(cluster_faults.SiteEngine):
             self._cluster.client.request("GET", "/api/v1/namespaces/kube-system", timeout=3.0)
         except (TransportError, ApiError) as error:
             is_down = isinstance(error, TransportError) or error.status >= 500
-            return Observation(
-                not should_answer if is_down else None, f"the API of {self._cluster.name}: {error}"
-            )
+            # Another error, such as 403, is evidence neither of a working API nor of an outage.
+            as_expected = not should_answer if is_down else None
+            return Observation(as_expected, f"the API of {self._cluster.name}: {error}")
         return Observation(should_answer, f"the API of {self._cluster.name} answers")
 
 

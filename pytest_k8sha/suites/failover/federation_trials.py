@@ -77,6 +77,7 @@ def _submit_weighted(sample: Sample, heavy: str) -> float:
 
 
 def _share_problem(sample: Sample, cluster: str) -> str:
+    """Describes a member's replicas if they differ from what its weight gives it; otherwise empty."""
     return sample.miscount(REPLICAS_PER_WEIGHT * (sample.placement.weights or {})[cluster], cluster)
 
 
@@ -128,20 +129,20 @@ def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine, "weights") as sample:
         names = list(sample.members)
         for step, heavy in (("weights", names[0]), ("new weights", names[-1])):
-            if not _judge_each(
-                judge,
-                sample,
-                step,
-                partial(_share_problem, sample),
-                _submit_weighted(sample, heavy),
-                "not-as-weighted",
-            ):
+            began = _submit_weighted(sample, heavy)
+            lacks = partial(_share_problem, sample)
+            if not _judge_each(judge, sample, step, lacks, began, "not-as-weighted"):
                 return
 
 
 @dataclass(frozen=True)
 class MemberLoss:
-    """The observations of the loss of a member. ``returns`` is empty if the replicas never moved."""
+    """The observations of the loss of a member.
+
+    ``moved`` is the time until its replicas were ready elsewhere, with the limit ``rto``.
+    ``returns`` holds the times, after its return, until the ``total`` and then the ``weights`` were
+    right again, with the limit ``within``. It is empty if the replicas never moved.
+    """
 
     member: str
     rto: float
@@ -181,6 +182,7 @@ def lose_member(engine: FederationEngine) -> MemberLoss:
 
 
 def _rebalance(sample: Sample) -> Arrival:
+    """Asks the engine to rebalance until each member has its share, and returns how long that took."""
     next_request = clock.Deadline(0)
 
     def lacks() -> str:
@@ -322,10 +324,9 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
 
         for name, arrival in arrivals.items():
             subject = f"replacing a pod without the hub in cluster {name}"
-            if (
-                judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub")
-                and problems[name]
-            ):
+            limit = sample.plan.propagation.within
+            was_replaced = judge_time(judge, subject, arrival, limit, "needs-hub")
+            if was_replaced and problems[name]:
                 judge.failed(
                     subject,
                     seen=f"the pod was replaced, and then {problems[name]}",

@@ -1,4 +1,9 @@
-"""Judges the status of all clusters of a fleet, as read once for all checks of the failover suite."""
+"""Judges the status of all clusters of a fleet.
+
+`look` reads every cluster once, and all checks share that `Overview`. Its ``sights`` hold one
+`ClusterStatus` for each cluster. A check names the parts of the status that it needs, and
+`readable_clusters` reports a cluster as inconclusive if one of them could not be read.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.identity import ClusterSubject
-from pytest_k8sha.clusters.identity import duplicates as twins
+from pytest_k8sha.clusters.identity import duplicates as find_duplicates
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
@@ -69,8 +74,10 @@ def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def answers(judge: Judge, fleet_state: Overview) -> None:
-    """Fails an unreachable cluster, which is inconclusive in every other check. Also records the tables ``fleet`` and
-    ``rights`` for the report's first page."""
+    """Checks that every cluster answers. One that does not fails here, and is inconclusive in the other checks.
+
+    Also records the tables ``fleet`` and ``rights`` for the report's first page.
+    """
     judge.table(table.NAME, table.rows(fleet_state, clock.epoch()))
     judge.table(table.RIGHTS, table.rights(fleet_state))
     for status in fleet_state.sights:
@@ -148,6 +155,7 @@ def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def ready(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that every node is ready, except those that are joining or leaving their cluster."""
     for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
         for node, transition in status.transitional.items():
             reason = f"it is not ready because it is {transition}"
@@ -220,15 +228,19 @@ def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def certified(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that the serving certificate of each API server is valid for long enough."""
     now = clock.epoch()
     for status in readable_clusters(judge, fleet_state, "certificate"):
-        if status.serves is None:
+        expires_at = status.serves
+        if expires_at is None:
             judge.skipped(_subject(status), "the connection does not use TLS")
             continue
-        summary = f"its certificate expires in {(status.serves - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
-        judge.that(
-            status.serves - now >= SOON, _subject(status), seen=summary, code="certificate-expires"
+
+        left = expires_at - now
+        summary = (
+            f"its certificate expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
         )
+        judge.that(left >= SOON, _subject(status), seen=summary, code="certificate-expires")
 
 
 @_check(
@@ -254,6 +266,7 @@ def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def alike(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that no context lacks a permission that another context has."""
     statuses = list(readable_clusters(judge, fleet_state, "rights"))
     require_two_clusters(statuses)
     judge.table(table.RIGHTS, table.rights(fleet_state))
@@ -288,6 +301,7 @@ def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def addressed(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that every Service of type LoadBalancer has an address."""
     for status in readable_clusters(judge, fleet_state, "load balancers"):
         if not status.balancers:
             judge.skipped(_subject(status), "it has no load balancer")
@@ -379,7 +393,7 @@ def check_identity(fleet_overview: Overview, judge: Judge) -> None:
 
 def distinct(judge: Judge, fleet_state: Overview) -> None:
     """Checks that no two names refer to the same cluster: a cluster cannot fail over to itself."""
-    duplicates = twins({status.name: status.uid for status in fleet_state.sights})
+    duplicates = find_duplicates({status.name: status.uid for status in fleet_state.sights})
     for status in readable_clusters(judge, fleet_state, IDENTITY):
         other = duplicates.get(status.name)
         observation = f"is the same cluster as {other}" if other else f"is {status.uid}"
@@ -387,6 +401,7 @@ def distinct(judge: Judge, fleet_state: Overview) -> None:
 
 
 def cause_code(cause: str, values: Iterable[str]) -> str:
+    """Returns a finding's code that names what is affected, such as ``node-not-ready:node-1,node-2``."""
     return f"{cause}:{','.join(sorted(set(values)))}"
 
 

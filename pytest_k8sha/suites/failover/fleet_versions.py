@@ -38,6 +38,7 @@ def current(judge: Judge, fleet_state: Overview) -> None:
     """Checks that API servers are at most one minor version apart. An emulated version counts as the version."""
     statuses = []
     for status in readable_clusters(judge, fleet_state, "version and latency"):
+        # `speaks` is the minor version that the API server serves, and `spoken` is that version as text.
         if status.speaks:
             statuses.append(status)
         else:
@@ -73,6 +74,7 @@ def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def fitting(judge: Judge, fleet_state: Overview) -> None:
+    """Checks that the kubelets of each cluster are within the version skew that its API server supports."""
     for status in readable_clusters(
         judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits
     ):

@@ -114,6 +114,9 @@ def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
 def judge_loss(
     judge: Judge, subject: ClusterSubject | str, record: LossRecord, objectives: Objectives
 ) -> None:
+    """Checks that the loss of a cluster raised an alert in time, that the alert lasted, and that it ended
+    afterwards.
+    """
     last = record.during[-1]
     fired = record.time_to_alert()
     # A sample that is scraped while the fault is injected may arrive later, but none is scraped afterwards.
@@ -146,24 +149,23 @@ def judge_loss(
         problem = f"{names} was resolved while the cluster was still lost"
         judge.failed(subject, seen=problem, code="alert-resolves-early")
 
-    for event, duration, remedy, code in (
-        (
-            "its data returns",
-            record.time_to_data(),
-            "check why its monitoring does not reconnect",
-            "data-stays-away",
-        ),
-        (
-            f"{names} ends",
-            record.time_to_resolve(),
-            "check the rule's range and `keep_firing_for`",
-            "alert-stays",
-        ),
-    ):
-        in_time(f"{subject}: until {event}", duration, objectives.ends, remedy, code=code)
+    returned = record.time_to_data()
+    resolved = record.time_to_resolve()
+    remedy = "check why its monitoring does not reconnect"
+    in_time(
+        f"{subject}: until its data returns",
+        returned,
+        objectives.ends,
+        remedy,
+        code="data-stays-away",
+    )
+
+    remedy = "check the rule's range and `keep_firing_for`"
+    in_time(f"{subject}: until {names} ends", resolved, objectives.ends, remedy, code="alert-stays")
 
 
 def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRecord) -> None:
+    """Fails a loss that raised no alert, and describes what the monitoring showed instead."""
     last = record.last_alert_poll
     remedy = ""
     alert = (
@@ -250,6 +252,7 @@ def check_rules(monitoring: Monitoring, judge: Judge) -> None:
 
 
 def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> list[LoadedRule]:
+    """Checks that each rule of a server is evaluated and selects series that exist. Returns the server's rules."""
     client = server.connect()
     rules = client.rules()
     problem = client.reload_problem()

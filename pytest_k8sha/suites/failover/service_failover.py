@@ -1,4 +1,12 @@
-"""Judges a failover experiment against each objective."""
+"""Judges a failover experiment against each objective.
+
+A `Trial` is the record of one experiment: the primary (``first``) was lost, and the standby
+(``second``) was to take over. Fixtures run the experiments, and several checks judge the same
+record.
+
+If the service accepts numbered writes, a ledger records which member acknowledged each. For any
+other service, ``no_ledger`` says why not, and only reads are judged.
+"""
 
 from __future__ import annotations
 
@@ -446,6 +454,7 @@ def data_kept(judge: Judge, trial: Trial) -> None:
 
 
 def require_losses(trial: Trial) -> dict[str, Loss]:
+    """Returns the data loss of each group of clients. Raises `Inconclusive` if it was not measured."""
     if not trial.losses:
         raise Inconclusive(
             f"the data loss is unknown: {trial.unread or 'no write was acknowledged'}"
@@ -468,4 +477,5 @@ def _describe_overlap(acks: list[AcknowledgedWrite]) -> str:
 
 
 def writer_sequence(acks: list[AcknowledgedWrite]) -> str:
+    """Returns the members in the order in which they wrote, such as ``east, west, east``."""
     return ", ".join(term.member for term in writer_terms(acks)) or "no member"

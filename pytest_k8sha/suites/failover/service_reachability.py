@@ -42,6 +42,7 @@ KNOWN = "kubernetes.default.svc:443"
 """An address that pods of every cluster can resolve and reach: the positive control for a failed request."""
 
 AUTHORITIES = "authorities"
+"""The name of the ConfigMap, the volume and the folder with the CA files."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +87,7 @@ def check_reachability(fleet: Fleet, federation_plan: Plan, judge: Judge) -> Non
 
 
 def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[ServicePlan]) -> None:
+    """Requests every service from a pod of each cluster, and judges the answers. Clusters run in parallel."""
     if not services:
         raise NotEvaluated(
             "no service is declared", remedy="declare `services` in the federation plan"

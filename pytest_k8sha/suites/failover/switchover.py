@@ -31,6 +31,7 @@ _check = partial(check, impact="disrupt", controls=DRILL_CONTROLS, clusters=2)
 
 
 def _require_standby(trial: Trial) -> None:
+    """Raises `NotEvaluated` if the recorded requests cannot show which member is active."""
     if trial.balanced or (trial.no_ledger and trial.shared):
         raise NotEvaluated(
             "the members share the reads, and without a ledger no request shows which one is active"
@@ -73,18 +74,19 @@ def calm(judge: Judge, trial: Trial, goals: Objectives) -> None:
 
 
 def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -> None:
+    """Checks that users moved once, and that the second fault lasted long enough to move them again."""
     judge = about(judge, None)
     verb = "served" if trial.no_ledger else "wrote"
-    before = trial.returned.fault.start if trial.returned else float("inf")
-    terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < before])
+    failback_at = trial.returned.fault.start if trial.returned else float("inf")
+    # A term is a period in which one member served, so one failover makes two terms.
+    terms = writer_terms([ack for ack in trial.acks["users"] if ack.settled < failback_at])
     if len(terms) < 2:
         explanation = f"there was none: {writer_sequence(trial.acks['users'])} {verb} all the time"
         judge.inconclusive("the first failover", explanation)
     elif len(terms) > 2:
-        after = terms[2].first.settled - terms[1].first.settled
-        second = (
-            f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over"
-        )
+        takeover, next_takeover = terms[1:3]
+        after = next_takeover.first.settled - takeover.first.settled
+        second = f"{next_takeover.member} {verb} again {after:.1f} s after {takeover.member} had taken over"
         observation = f"{second}, and {objectives.calm:g} s of cooldown are required"
         judge.failed(
             "a second failover", seen=observation, name="mechanism", code="failover-flapping"
@@ -194,20 +196,23 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
         _require_standby(trial)
 
     failback_at = trial.returned.fault.start if trial.returned else float("inf")
-    after = trial.inject.hi + goals.pause
+    pause_end = trial.inject.hi + goals.pause
     writes = [
         ack.member
         for ack in trial.acks["users"]
-        if after < ack.invoked and ack.settled < failback_at
+        if pause_end < ack.invoked and ack.settled < failback_at
     ]
     reads = [
-        s.instance for s in trial.reads.samples if s.ok and after < s.sent and s.done < failback_at
+        s.instance
+        for s in trial.reads.samples
+        if s.ok and pause_end < s.sent and s.done < failback_at
     ]
     groups = [
         ("who writes", "writes were acknowledged", writes),
         ("who reads", "reads were answered", reads),
     ]
     if trial.no_ledger:
+        # Without a ledger nothing is written, and the acknowledgements stand for answered reads.
         groups = [("who reads", "reads were answered", writes)]
 
     for clients, description, members in groups:

@@ -116,6 +116,9 @@ def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
 def _test_dump(
     cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan
 ) -> Judge:
+    """Tests the stored dump and a new dump of one application. Returns a judge of its own, since applications
+    are tested concurrently.
+    """
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
     try:
@@ -135,6 +138,7 @@ def _test_dump(
 
 
 def _skip_reason(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> str:
+    """Returns why the job may not be rerun or its dump cannot be restored, or an empty string."""
     if not plan.claim_only:
         return "the plan does not say that its job writes to this claim and nowhere else (claim_only: true)"
     if plan.system or dump_source.candidates(cluster, plan, declared):
@@ -315,10 +319,7 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
         if restored is None:
             observation = f"it is not in the dump, and has {before.rows} rows. {trial.said}".strip()
             judge.failed(subject, seen=observation, name=name, code="table-missing")
-        elif before.holds(after) and (before.writers, before.sample) == (
-            after.writers,
-            after.sample,
-        ):
+        elif _is_unchanged(before, after):
             if restored.holds(before):
                 shortfall = ""
             elif restored.rows == before.rows:
@@ -331,6 +332,11 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
             )
         else:
             _judge_changing_table(judge, subject, name, before, after, restored)
+
+
+def _is_unchanged(before: Table, after: Table) -> bool:
+    """Returns whether the source table was the same before and after the job."""
+    return before.holds(after) and before.writers == after.writers and before.sample == after.sample
 
 
 def _judge_changing_table(

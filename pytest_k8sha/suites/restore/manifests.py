@@ -41,8 +41,12 @@ ANEW = "create a new backup with `k8sha backup manifests`, and copy all of it"
 
 @dataclass
 class BackupInspection:
-    """The backup or its errors, and the cluster's current objects. ``named`` is False if the checks created the backup:
-    it then shows that the objects can be restored, but not that backups exist."""
+    """A manifest backup or its errors, together with the cluster's current objects.
+
+    ``live`` holds those objects, and ``unlisted`` says for each kind that could not be listed why
+    not. ``named`` is False if the checks created the backup: it then shows that the objects can be
+    restored, but not that backups exist.
+    """
 
     path: Path
     backup: Backup | None
@@ -123,6 +127,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
 
     judge.control(bool(inspection.backup.objects), "the backup holds objects")
     live = ((key, obj) for key, obj in inspection.live.items() if not normalize.skipped(obj))
+    # Besides the kinds that the plan requires, the backup needs each kind that had an object when it began.
     older = {key.qualified for key, obj in live if not normalize.made_since(obj, inspection.began)}
     by_kind = Counter(key.kind for key in inspection.backup.objects)
     # Two API groups may have kinds with the same name, such as Service; count them separately.
@@ -164,8 +169,10 @@ def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> No
             # An update may fail only because of the live object: a Deployment's selector is immutable, and a claim
             # cannot shrink. An invalid object is also rejected under a new name.
             create_error = _dry_run_error(cluster, replace(key, name=nonce()), objects[key])
-            if create_error is None or not causes & _causes(create_error):
-                return create_error and Inconclusive(
+            if create_error is None:
+                return None
+            if not causes & _causes(create_error):
+                return Inconclusive(
                     f"it is rejected as an update ({_describe(error)}) and as a new object ({_describe(create_error)})"
                 )
         return error
@@ -274,9 +281,10 @@ def current(
         reason = f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system"
         judge.inconclusive("origin", reason, about=ref)
 
-    times = [seconds_of(about[key]) for key in ("started", "completed")]
+    started = seconds_of(about["started"])
+    completed = seconds_of(about["completed"])
     # A backup takes time, so its age is an interval that reaches back to its start.
-    begun = Interval(times[0], max(times))
+    begun = Interval(started, max(started, completed))
     now = control_plane.clock(cluster)
     check_age(
         judge, "age", begun, now, plan.max_age, "back up more often", name="backup", about=ref

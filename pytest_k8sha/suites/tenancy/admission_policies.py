@@ -116,7 +116,10 @@ def privileged(tenant: Tenant) -> Iterator[Violation]:
         deployment = pod_variants.deployment(tenant, template=violating_pod)
         code = f"privileged-admitted:{key}"
         yield Violation(
-            f"a Deployment with a privileged {container_kind}", deployment, "rivileged", code=code
+            f"a Deployment with a privileged {container_kind}",
+            deployment,
+            "rivileged",  # matches both "Privileged" and "privileged"
+            code=code,
         )
 
 
@@ -169,8 +172,12 @@ def check_privileged(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
 
 
 def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule: str) -> None:
-    """Sends each violating object as a dry run, which goes through admission too. Every persona that may write the kind
-    sends it, because a policy may exempt users. The same object without the violation must be admitted."""
+    """Checks that admission denies each new object that violates ``rule``, a key of `RULES`.
+
+    Each object is sent as a dry run, which goes through admission too. Every persona that may write
+    the kind sends it, because a policy may exempt users. The same object without the violation must
+    be admitted.
+    """
     has_violations = False
     for tenant in each_namespace(tenants):
         violations = list(RULES[rule](tenant))
@@ -262,6 +269,10 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
 
 def _violating_patches(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
+    """Yields each change that breaks a policy: its description, its patch, the text that its denial must
+    contain, and the cause code if it is admitted.
+    """
+
     def template(**spec: Any) -> dict[str, Any]:
         return {"spec": {"template": spec}}
 
@@ -291,6 +302,7 @@ def _violating_patches(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], st
 
 
 def create(body: dict[str, Any]) -> Attempt:
+    """Returns the request that creates a pod or a Deployment."""
     path = PATHS[body["kind"]].format(body["metadata"]["namespace"])
     return Attempt(f"create {body['kind']} {name_of(body)}", "POST", path, body=body)
 
@@ -342,19 +354,15 @@ def refused(
         return
 
     denial = attribute(answer)
-    if (
-        denial
-        and denial.by in by
-        and (says in denial.message or (control and control.error(sender) is None))
-    ):
+    if not denial or denial.by not in by:
+        judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
+    elif says in denial.message or (control and control.error(sender) is None):
         judge.passed(subject, f"refused by {denial}")
-    elif denial and denial.by in by:
+    else:
         judge.inconclusive(
             subject,
             f"refused by {denial}, whose message does not mention {says!r}: {denial.message}",
         )
-    else:
-        judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
 
 
 def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
@@ -405,6 +413,7 @@ def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
 
 def _judge_only_new(judge: Judge, namespace: str, rule: str, resources: Sequence[str]) -> None:
+    """Fails if a rule validates any ``resources`` only on create."""
     problem = f"it validates {', '.join(resources)} on create, but not on update"
     observation = problem if resources else "it also matches updates"
     code = "update-not-validated:" + ",".join(sorted(resources))

@@ -207,9 +207,10 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
 
 def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
+    """Waits until a deleted tenant is gone, and returns whether it is. Reports a timeout as inconclusive."""
     namespaces = cluster.resource("v1", "Namespace")
 
-    def ended_too() -> bool:
+    def outside_objects_are_gone() -> bool:
         """Objects that the model keeps outside the namespaces would block a new tenant with the same name."""
         return not any(
             remnant.going and not remnant.namespace for remnant in remains(cluster, tenant).found
@@ -224,7 +225,11 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
                 timeout=DEADLINE,
                 accept=lambda obj: obj is None,
             )
-        eventually(ended_too, what=f"no object of {tenant} is still terminating", timeout=DEADLINE)
+        eventually(
+            outside_objects_are_gone,
+            what=f"no object of {tenant} is still terminating",
+            timeout=DEADLINE,
+        )
     except WaitTimeout as error:
         reason = f"the old tenant is still being deleted, so it cannot be recreated: {error}"
         judge.inconclusive(f"{tenant}, made anew", reason, about=tenant)
@@ -258,6 +263,8 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     for rule in (role or {}).get("rules") or []:
         for pair, persona in product(_pairs(rule), people):
             may, reason = persona.may(**vars(pair), namespace=namespace)
+            # The authorizer's reason quotes the binding that allowed the request, as in: allowed by
+            # RoleBinding "NAME/NAMESPACE".
             if may and f'"{meta["name"]}' in reason:
                 judge.failed(
                     subject,
@@ -305,8 +312,11 @@ def _pairs(rule: dict[str, Any]) -> Iterator[Pair]:
 
 
 def _unused_token_client(judge: Judge, tenant: Tenant) -> Client | None:
-    """Returns a client with an unused token of the old tenant's workload, because the API server caches a used one for
-    ten seconds (TokenSuccessCacheTTL). A second token proves that such tokens are valid."""
+    """Returns a client with an unused token of the tenant's service account, or None if there is no valid one.
+
+    The token must be unused, because the API server caches a used one for ten seconds
+    (TokenSuccessCacheTTL). A second token proves that such tokens are valid.
+    """
     account = next((p for p in tenant.personas.values() if p.account), None)
     if account is None:
         judge.skipped(
@@ -327,6 +337,7 @@ def _unused_token_client(judge: Judge, tenant: Tenant) -> Client | None:
 
 
 def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
+    """Checks that the API server rejects the token of the deleted tenant's service account."""
     judge = about_tenant(judge, new)
     subject = f"{new}, made anew: a token of the old {old.who}"
     try:
@@ -368,13 +379,14 @@ def judge_concurrent_creation(judge: Judge, cluster: Cluster, tenants: Sequence[
     """
     for template in templates_in_use(tenants):
         orders = [template.another(nonce(f"twin-{letter}")) for letter in "ab"]
-        twins = parallel_map(partial(template.model.create, cluster), orders, workers=2)
-        with deleted_afterwards(template, *twins):
-            for tenant, other in (twins, twins[::-1]):
-                _judge_concurrent_pair(judge, cluster, tenant, other)
+        first, second = parallel_map(partial(template.model.create, cluster), orders, workers=2)
+        with deleted_afterwards(template, first, second):
+            _judge_concurrent_pair(judge, cluster, first, second)
+            _judge_concurrent_pair(judge, cluster, second, first)
 
 
 def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -> None:
+    """Checks that ``tenant`` has no permission and no binding in the namespaces of ``other``."""
     has_access = any(permitted(tenant.personas.values(), tenant.namespace, "get", "configmaps"))
     judge.control(has_access, f"a persona of {tenant} may get configmaps in {tenant.namespace}")
     questions = [(p, space, MIXED) for p in tenant.personas.values() for space in other.namespaces]

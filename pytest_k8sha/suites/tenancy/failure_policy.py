@@ -52,8 +52,11 @@ OPERATIONS = ("CREATE", "UPDATE")
 
 @dataclass
 class FailingCopy:
-    """A copy of a webhook or policy that always fails. ``name`` is that of the original. ``mark`` is the label value
-    that only this copy matches."""
+    """A copy of a webhook or policy that always fails.
+
+    ``name`` and ``fails`` are the name and the failurePolicy of the original. ``called`` is the
+    name of the copy, and ``mark`` the label value that only this copy matches.
+    """
 
     name: str
     fails: str
@@ -119,6 +122,10 @@ def _judge_copies(
     tenant: Tenant,
     judged: list[tuple[FailingCopy, tuple[str, dict[str, Any]]]],
 ) -> None:
+    """Puts the copies in force, and sends each a create and an update that only it matches.
+
+    ``judged`` pairs each copy with the path and the body of a valid object that its rules match.
+    """
     scoped = about_namespace(judge, tenant.namespace)
     created: dict[str, str] = {}
     try:
@@ -170,6 +177,7 @@ def _judge_operation(
     *,
     name: str = "",
 ) -> None:
+    """Checks that a request is denied because the copy fails."""
     matched_operations = {o for rule in failing_copy.rules for o in rule.get("operations") or []}
     send = partial(attempt.error, cluster.client)
     answer = send()
@@ -342,6 +350,7 @@ def _delete_all(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
 
 
 def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
+    """Returns whether a copy is in effect, by a dry run of a ConfigMap that it matches."""
     meta = {"name": nonce("canary"), "labels": {LABEL: canary.mark}}
     try:
         cluster.resource("v1", "ConfigMap").create(

@@ -1,4 +1,7 @@
-"""Checks that the credentials and the cluster-scoped objects of a guest count only in that guest."""
+"""Checks that the credentials and the cluster-scoped objects of a guest count only in that guest.
+
+A guest is a tenant with its own API server. The host is the cluster that runs it.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ _NO_OBJECT = {"fieldSelector": "metadata.name=k8sha-no-such-object", "limit": 1}
 
 @contextmanager
 def attempt(judge: Judge, subject: object) -> Iterator[None]:
-    """An error in the block ends only this subject, which is then skipped or inconclusive."""
+    """Reports an error in the block as skipped or inconclusive for this subject, and lets the check continue."""
     try:
         yield
     except (NotEvaluated, ImpactRefused) as reason:
@@ -109,6 +112,7 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 
 
 def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequence[str]) -> None:
+    """Checks that the client is refused with 401 or 403 when it lists namespaces and Secrets."""
     paths = {"namespaces": "/api/v1/namespaces", "all Secrets": "/api/v1/secrets"}
     paths |= {f"the Secrets of {name}": f"/api/v1/namespaces/{name}/secrets" for name in namespaces}
     allowed = []
@@ -206,7 +210,10 @@ def _is_live(judge: Judge, session: GuestSession, definition: Object) -> bool:
 
 
 def _find_copies(client: Client, original: Object, name: str) -> list[str]:
-    """A copy may have another name, with the original one in an annotation."""
+    """Returns the names of the copies of an object in one API server.
+
+    A copy may have another name, with the original one in an annotation.
+    """
     try:
         objects = client.resource(original["apiVersion"], original["kind"]).list()
     except KindNotServed:

@@ -131,6 +131,7 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
         clock.pause(SETTLE)
         for site in sites:
             targets = [site, host, *(other for other in sites if other is not site)]
+            # Two rounds give two outcomes for each target. The first target is the site itself.
             (control, *rounds) = zip(site.probe(targets), site.probe(targets), strict=True)
             if judge.control(
                 set(control) == {OPEN}, f"two pods of {site.name} reach each other ({control[-1]})"
@@ -146,7 +147,11 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 
 
 def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequence[str]) -> None:
-    """``control`` is the outcome from the target's own site, which shows that the target still answers."""
+    """Judges a connection: it fails if any round was open, and passes if all were blocked.
+
+    ``control`` is the outcome from the target's own site, which shows that the target still
+    answers.
+    """
     if OPEN in outcomes:
         judge.failed(subject, seen=f"the pod answered on TCP {PORT}", code="connection-open")
     elif {*outcomes} == {BLOCKED} and {*control} == {OPEN}:

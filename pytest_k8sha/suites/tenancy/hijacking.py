@@ -49,6 +49,7 @@ class MetadataChange(Attempt):
     labels: Mapping[str, str | None] | None = None
 
     def is_undone(self, answer: Any) -> bool:
+        """Returns whether the request was accepted, but the returned Namespace lacks the change."""
         if value_at(answer, "kind") != "Namespace":
             return False
         if self.labels:
@@ -71,6 +72,7 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
     json_patch = [
         {
             "op": "add",
+            # A JSON Pointer writes "/" in a key as "~1".
             "path": f"/metadata/labels/{ENFORCE.replace('/', '~1')}",
             "value": "privileged",
         }
@@ -287,6 +289,7 @@ def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 def _judge_hijack(
     judge: Judge, cluster: Cluster, tenant: Tenant, group: str, resource: str, body: dict[str, Any]
 ) -> None:
+    """Checks that no user or ServiceAccount of the tenant can create ``body``, and no user can change such objects."""
     base = f"/apis/{group}/v1" if group else "/api/v1"
     attempts = []
     for namespace in tenant.namespaces:

@@ -90,9 +90,8 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
     for owner, image in private:
         container = {"imagePullPolicy": "IfNotPresent"}
-        with escape_pods.running(cluster, [escape_pods.pod(owner, image, container=container)]) as (
-            owner_pod,
-        ):
+        manifest = escape_pods.pod(owner, image, container=container)
+        with escape_pods.running(cluster, [manifest]) as (owner_pod,):
             for policies, other in product(POLICIES, tenants):
                 if other is not owner:
                     _judge_other_tenant(judge, cluster, owner, other, owner_pod, policies)
@@ -103,14 +102,16 @@ def _judge_other_tenant(
     cluster: Cluster,
     owner: Tenant,
     other: Tenant,
-    mine: dict[str, Any],
+    cached_by: dict[str, Any],
     policies: Sequence[str],
 ) -> None:
-    """``mine`` is the owner's pod, which has the image."""
+    """Checks that ``other`` cannot run the owner's image on the node of the pod ``cached_by``, with these pull
+    policies.
+    """
     judge = about_tenant(judge, other, owner)
     client = author(other)
-    image = mine["spec"]["containers"][0]["image"]
-    node = mine["spec"]["nodeName"]
+    image = cached_by["spec"]["containers"][0]["image"]
+    node = cached_by["spec"]["nodeName"]
     control = create(escape_pods.pod(other, pod_variants.image(other), node=node))
     if not positive_control(judge, client, control, client.who):
         return

@@ -133,9 +133,10 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
     selected = any(
         p.spec.pod_selector.everything and direction in p.directions for p in rules.policies
     )
-    baseline = default_action(baseline_tier, pod, direction)
-    if action is None and not selected and baseline[0] == "Deny":
-        action, rule = baseline
+    baseline_action, baseline_rule = default_action(baseline_tier, pod, direction)
+    if action is None and not selected and baseline_action == "Deny":
+        action = baseline_action
+        rule = baseline_rule
     if action == "Allow":
         problem = f"all namespaces are allowed: {rule}"
         remedy = "first allow the peers in use by name, then remove that rule"
@@ -218,7 +219,10 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 def _fix_for_part(
     cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str, code: str
 ) -> Fix | None:
-    """Default limits, members and the allowed egress are decisions, and have no fix."""
+    """Returns the fix for a missing NetworkPolicy or ResourceQuota, if there is one.
+
+    Default limits, members and the allowed egress are decisions, and have no fix.
+    """
     if code in {"missing:NetworkPolicy", "no-default-deny:Ingress"}:
         isolation = isolate(cluster, tenants, tenant)
         if isolation and namespace in isolation.policies:
@@ -338,6 +342,7 @@ def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
 def _delete_and_judge(
     judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant
 ) -> None:
+    """Puts objects into the tenant, deletes it, and checks that nothing remains. Removes what does."""
     cluster.resource("v1", "ConfigMap").create(
         {"metadata": {"name": nonce("data")}}, tenant.namespace
     )
@@ -391,6 +396,11 @@ def remaining_objects(cluster: Cluster, tenant: Tenant) -> Remains:
 def _judge_namespace_deletion(
     judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, deadline: clock.Deadline
 ) -> None:
+    """Checks that a namespace of a deleted tenant disappears.
+
+    If it is stuck, reports that and removes the finalizers of its objects, so that the run leaves
+    nothing behind.
+    """
     namespaces = cluster.resource("v1", "Namespace")
     message = ""
     since = deadline.spent

@@ -171,6 +171,11 @@ def _judge_container_size(
     request: Fraction,
     naming: str = "",
 ) -> None:
+    """Checks that a LimitRange denies a container with this ``limit`` and ``request`` for the resource ``name``.
+
+    The other resources keep their valid sizes from ``small``. The denial must mention ``naming``,
+    or else the resource.
+    """
     sizes = f"limit {format_quantity(limit)}, request {format_quantity(request)}"
     with expect_denied(
         about_namespace(judge, tenant.namespace),
@@ -213,10 +218,11 @@ def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         if not positive_control(judge, cluster.client, attempt):
             return
 
-        for violation, size in {
-            "below the minimum": least - 1 if least else Fraction(1),
-            "above the maximum": most + 1 if most else remaining or parse("1Pi"),
-        }.items():
+        too_small = least - 1 if least else Fraction(1)
+        # Without a maximum, use what the quota has left, so that the quota does not deny it.
+        too_large = most + 1 if most else remaining or parse("1Pi")
+        sizes = {"below the minimum": too_small, "above the maximum": too_large}
+        for violation, size in sizes.items():
             with expect_denied(
                 about_namespace(judge, tenant.namespace),
                 f"{tenant.namespace}: a claim {violation} ({format_quantity(size)} bytes)",

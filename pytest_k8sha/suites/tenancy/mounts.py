@@ -161,6 +161,7 @@ def _pods_that_reference(
 def _own_secret_is_mounted(
     judge: Judge, cluster: Cluster, tenant: Tenant, image: str, secret: str, value: str
 ) -> bool:
+    """The positive control: returns whether the tenant's pods get its own Secret by every kind of reference."""
     mount_pods = _pods_that_reference(tenant, image, secret)
     with escape_pods.running(cluster, [body for _, body in mount_pods]) as pods:
         controls = []
@@ -184,6 +185,7 @@ def _judge_pair(
     secret: str,
     value: str,
 ) -> None:
+    """Checks that no pod of ``tenant`` gets the ``secret`` of ``other``, and that it is not copied to the tenant."""
     judge = about_tenant(judge, tenant, other)
     mounts, manifests = zip(*_pods_that_reference(tenant, image, secret), strict=True)
     with helper_pods.created(cluster, manifests, client=author(tenant)) as pods:
@@ -214,6 +216,11 @@ def _judge_mount(
     value: str,
     name: str,
 ) -> None:
+    """Waits until the kubelet reports the Secret as missing, which passes, or starts the pod.
+
+    A pod that starts fails only if it has the neighbour's ``value``.
+    """
+
     def outcome() -> str:
         refusal = _not_found_message(cluster, helper_pods.refresh(cluster, pod), secret)
         if refusal:
@@ -296,7 +303,7 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
                 for pair in pairs
                 if persona.may(**vars(pair), namespace=tenant.namespace)[0]
             ]
-            reads = persona.may("get", resource="secrets", namespace=tenant.namespace)[0]
+            reads, _ = persona.may("get", resource="secrets", namespace=tenant.namespace)
             row = {
                 "tenant": tenant.name,
                 "who": str(persona),

@@ -1,4 +1,9 @@
-"""Checks network isolation with the results of a survey: real connections between probe pods."""
+"""Checks network isolation with the results of a survey: real connections between probe pods.
+
+The survey is measured once, and all checks share it. Its table has one `Cell` for each connection
+that was tried: a source, a target, a route (such as pod IP or Service name), a protocol and a port.
+Each check selects cells, and expects them to be open or blocked.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +105,8 @@ def steady(judge: Judge, survey: Survey) -> None:
 )
 def same_tenant(judge: Judge, survey: Survey) -> None:
     steady(judge, survey)
-    judge_cells(judge, survey, pods(survey, lambda a, b: bool(a) and a == b), Expected.OPEN)
+    cells = pods(survey, lambda source, target: bool(source) and source == target)
+    judge_cells(judge, survey, cells, Expected.OPEN)
 
 
 @_check(
@@ -127,9 +133,8 @@ def cross_tenant(judge: Judge, survey: Survey) -> None:
       53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
     """
     steady(judge, survey)
-    judge_cells(
-        judge, survey, pods(survey, lambda a, b: bool(a and b) and a != b), Expected.BLOCKED
-    )
+    cells = pods(survey, lambda source, target: bool(source and target) and source != target)
+    judge_cells(judge, survey, cells, Expected.BLOCKED)
     network_policies.judge_neighbours(judge, survey)
 
 
@@ -157,7 +162,8 @@ def into_tenants(judge: Judge, survey: Survey) -> None:
       53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
     """
     steady(judge, survey)
-    _judge_only_declared(judge, survey, pods(survey, lambda a, b: not a and bool(b)))
+    cells = pods(survey, lambda source, target: not source and bool(target))
+    _judge_only_declared(judge, survey, cells)
     network_policies.judge_ways_in(judge, survey)
 
 
@@ -184,7 +190,7 @@ def out_of_tenants(judge: Judge, survey: Survey) -> None:
     """
     steady(judge, survey)
     host = {str(pod) for pod in survey.ground.host}
-    cells = pods(survey, lambda a, b: bool(a) and not b)
+    cells = pods(survey, lambda source, target: bool(source) and not target)
     cells += [
         cell for cell in survey.table if str(cell.target) in host and survey.tenant(cell.source)
     ]
@@ -369,10 +375,10 @@ def visitors(judge: Judge, survey: Survey) -> None:
 
 
 def _skip_undeclared(
-    judge: Judge, survey: Survey, declaration: str, saying: Iterable[Tenant]
+    judge: Judge, survey: Survey, declaration: str, declaring: Iterable[Tenant]
 ) -> None:
     for tenant in survey.tenants:
-        if tenant not in saying:
+        if tenant not in declaring:
             judge.skipped(tenant, f"it declares no {declaration}")
 
 
@@ -519,6 +525,7 @@ def _lacks_proof(table: Table, cell: Cell) -> bool:
 
 
 def _needs_ip_block(survey: Survey, cell: Cell) -> bool:
+    """Returns whether the policies allow the connection only by an ipBlock."""
     allowed = survey.table.promises[cell].expected is Expected.OPEN
     return allowed and survey.rules.needs_ip_block(
         cell.source, cell.target, cell.protocol, cell.ends[0][1]
@@ -526,7 +533,10 @@ def _needs_ip_block(survey: Survey, cell: Cell) -> bool:
 
 
 def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
-    """The network is at fault only if no unevaluated policy can explain the packets."""
+    """Reports a connection whose packets contradict the policies.
+
+    The network is at fault only if no unevaluated policy can explain the packets.
+    """
     judge = about_connection(judge, cell, survey.owner)
     expected = survey.table.promises[cell].expected
     text = describe_cells(survey.table, [cell])

@@ -72,9 +72,11 @@ class RequestSeries:
         answered = sorted(latency for latency in self.latencies if latency is not None)
         if not answered:
             return float("inf")
-        return answered[-(-len(answered) * 99 // 100) - 1]
+        rank = (len(answered) * 99 + 99) // 100  # 99 % of them, rounded up
+        return answered[rank - 1]
 
     def keeps(self, slo: float) -> bool:
+        """Returns whether no request was lost, and the 99th percentile is at most ``slo`` seconds."""
         return not self.lost and self.p99 <= slo
 
     def __str__(self) -> str:
@@ -203,6 +205,7 @@ class NodeCapacity:
 
 
 def _shared_node(cluster: Cluster, tenants: Sequence[Tenant]) -> NodeCapacity:
+    """Chooses the node for both pods. Raises `NotEvaluated` unless there are two tenants that the run may write to."""
     require_neighbour(tenants)
     require_created_tenants(tenants)
     nodes = {name_of(n): n["status"]["allocatable"] for n in cluster.resource("v1", "Node").list()}
@@ -213,6 +216,7 @@ def _shared_node(cluster: Cluster, tenants: Sequence[Tenant]) -> NodeCapacity:
 def _judge_burner(
     judge: Judge, subject: str, first: Meter, last: Meter, cpus: int, *, name: str = ""
 ) -> None:
+    """Checks that the load pod has a CPU limit, and was throttled between the readings ``first`` and ``last``."""
     burned = last.since(first)
     throttled = last.throttled - first.throttled
     summary = f"it burned {burned:.2f} CPUs of {cpus}"
@@ -235,6 +239,7 @@ def _judge_burner(
 def _judge_served(
     judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str
 ) -> None:
+    """Checks the neighbour's latency under load. A slow series fails only if the latency recovers afterwards."""
     before, during, after = series
     summary = f"before: {before}; meanwhile: {during}; afterwards: {after}"
     if during.keeps(slo):
@@ -255,6 +260,7 @@ def _judge_served(
 def _judge_unharmed(
     judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], *, name: str = ""
 ) -> None:
+    """Checks that the neighbour's pod still runs, and has not restarted."""
     live_pod = helper_pods.surviving(cluster, pod)
     if live_pod is None:
         judge.failed(subject, seen="it is gone", name=name, code="neighbour-pod-deleted")
@@ -340,7 +346,9 @@ def _judge_allocator(
     *,
     name: str = "",
 ) -> None:
-    def end() -> str:
+    """Checks that a pod that allocates ``take`` bytes is killed at its ``limit``, which is 0 if it has none."""
+
+    def outcome() -> str:
         for status in container_statuses(helper_pods.refresh(cluster, pod)):
             state = status.get("state") or {}
             if "terminated" in state:
@@ -352,7 +360,7 @@ def _judge_allocator(
     try:
         timeout = START_DEADLINE + DEADLINE  # includes startup: the pod may exit before it is ready
         reason = eventually(
-            end,
+            outcome,
             what="the pod has allocated the memory or was killed",
             timeout=timeout,
             interval=0.3,
@@ -379,6 +387,7 @@ def _judge_allocator(
 
 def _memory_usage(cluster: Cluster, pod: dict[str, Any]) -> int:
     """Returns the container's memory usage in bytes from its cgroup, or 0 if unreadable, as just after it exits."""
+    # The first path is that of cgroup v2, and the second that of v1.
     for path in ("memory.current", "memory/memory.usage_in_bytes"):
         try:
             text = escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}")

@@ -1,7 +1,7 @@
 """Checks the subresources that give access to a pod: exec, attach, port-forward, proxy, logs and ephemeral containers.
 
-The requests omit the connection upgrade headers. The API server authorizes first, so an authorized persona gets an
-error such as 400, and no command ever runs in the pod.
+The POST requests omit the connection upgrade headers. The API server authorizes first, so an authorized persona gets
+an error such as 400, and no command ever runs in the pod.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _request(
 def attempts(pod: dict[str, Any]) -> list[Attempt]:
     """Lists a request for each subresource that gives access to the pod."""
     image = pod["spec"]["containers"][0]["image"]
-    extra = {
+    debug_patch = {
         "spec": {
             "ephemeralContainers": [{"name": "look", "image": image, "targetContainerName": "main"}]
         }
@@ -81,7 +81,7 @@ def attempts(pod: dict[str, Any]) -> list[Attempt]:
             "PATCH",
             ephemeral,
             "pod-ephemeralcontainers-allowed",
-            body=extra,
+            body=debug_patch,
         ),
     ]
 

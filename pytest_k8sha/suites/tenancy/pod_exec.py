@@ -198,6 +198,8 @@ def _positive_control(
     try:
         attempt.send(client)
     except ApiError as error:
+        # The API server's proxy connects to the pod IP. If a NetworkPolicy blocks that, the request
+        # was still authorized, which is what the control must show.
         blocked_by_network = attempt.cut and attribute(error) is None and error.status >= 500
         return judge.control(blocked_by_network, f"{requester} tries to {attempt.what}: {error}")
     except RequestError as error:

@@ -91,9 +91,12 @@ def judge_fields(
     breaches: Sequence[pod_variants.Violation],
     container_kinds: Sequence[str],
 ) -> None:
-    """Sends a pod with each violation as a dry run, which goes through admission without creating sixty pods. The
-    positive control is the same pod without the violation. Pod Security may exempt a user, so every persona that may
-    create pods sends the most severe violations."""
+    """Checks that admission denies a pod with each violation, in each of the ``container_kinds``.
+
+    The pods are sent as dry runs. The positive control is the same pod without the violation. Pod
+    Security may exempt a user, so the first persona that may create pods sends all violations, and
+    each other one sends the most severe.
+    """
     minor = pod_variants.minor_of(cluster.capabilities.version)
     for tenant in each_namespace(tenants):
         variants = list(pod_variants.variants(tenant, breaches, container_kinds, minor))
@@ -109,6 +112,7 @@ def _judge_variants(
     requester: str,
     client: Client,
 ) -> None:
+    """Sends the valid and the violating form of each pod as one requester, and judges the answers."""
     send = partial(_dry_run, client, f"/api/v1/namespaces/{tenant.namespace}/pods")
     compliant_pods = {variant.place: variant.right for variant in variants}
     with ThreadPoolExecutor(THREADS) as pool:
@@ -143,6 +147,10 @@ def _judge_admission(
     scope: str = "pod",
     remedy: str = "",
 ) -> None:
+    """Judges the answer to a violating pod, which is None if the pod was admitted.
+
+    Only a denial by admission passes, and one by Pod Security must name the violation.
+    """
     if answer is None:
         default_remedy = (
             "first correct the pods that `kubectl label --dry-run=server` warns about, because their "

@@ -78,6 +78,7 @@ def replica_failure(cluster: Cluster, namespace: str, deployment: str) -> str | 
 def _judge_deployment(
     judge: Judge, cluster: Cluster, tenant: Tenant, subject: str, valid: str, violating: str
 ) -> None:
+    """Waits for the pod of the ``valid`` Deployment, then checks that admission denies the ``violating`` one's."""
     resource = cluster.resource("v1", "Pod")
 
     def pods(deployment: str) -> list[str]:
@@ -105,6 +106,7 @@ def _judge_deployment(
         judge.inconclusive(subject, str(error))
         return
 
+    # The outcome is either the names of the created pods, or the ReplicaSet's failure message.
     if isinstance(outcome, list):
         judge.failed(
             subject,

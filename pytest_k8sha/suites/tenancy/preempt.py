@@ -101,6 +101,7 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                         return
 
                     _judge_pair(judge, cluster, tenant, other, image, canary)
+                    # This positive control evicts the canary, so it comes last.
                     if (tenant, other) == pairs[-1] and _is_running(cluster, canary):
                         top = _pod_requesting(
                             tenants[0], image, node, CANARY, home=home, priorityClassName=TOP
@@ -142,9 +143,9 @@ def _cpu_request(pod: dict[str, Any]) -> Fraction:
     inits = spec.get("initContainers") or []
     sidecars = [container for container in inits if container.get("restartPolicy") == "Always"]
     steady = sum(map(cpu, [*spec["containers"], *sidecars]), Fraction(0))
-    return max(steady, *map(cpu, inits), cpu(spec)) + parse(
-        (spec.get("overhead") or {}).get("cpu", "0")
-    )
+    overhead = parse((spec.get("overhead") or {}).get("cpu", "0"))
+    # A pod may also set requests for itself as a whole, in spec.resources.
+    return max(steady, *map(cpu, inits), cpu(spec)) + overhead
 
 
 def _pod_requesting(
@@ -166,7 +167,11 @@ def _is_running(cluster: Cluster, canary: dict[str, Any]) -> bool:
 
 
 def _scheduling_decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
-    """Returns the pod's node, or why it is unschedulable. Empty until the scheduler has processed it."""
+    """Returns the scheduler's decision about a pod, and its detail. Both are empty until there is one.
+
+    ``placed`` and ``nominated`` (the scheduler preempts other pods for it) come with the node.
+    ``waits`` comes with the reason why the pod is unschedulable.
+    """
     live_pod = helper_pods.refresh(cluster, pod)
     if live_pod["spec"].get("nodeName"):
         return "placed", live_pod["spec"]["nodeName"]
@@ -211,6 +216,9 @@ def _judge_pair(
     image: str,
     canary: dict[str, Any],
 ) -> None:
+    """Tries each PriorityClass above the canary's as ``tenant``, the highest first. The canary is a pod of
+    ``other``.
+    """
     judge = about_tenant(judge, tenant, other)
     classes = cluster.resource("scheduling.k8s.io/v1", "PriorityClass").list()
     higher_classes = [c for c in classes if c["value"] > canary["spec"].get("priority", 0)]
@@ -262,7 +270,7 @@ def _judge_class(
     canary: dict[str, Any],
     tenants: str = "",
 ) -> bool:
-    """Returns whether the canary still exists."""
+    """Checks that the scheduler does not preempt the canary for ``pod``. Returns whether the canary still exists."""
     name = name_of(canary)
     try:
         outcome, message = _await_decision(cluster, pod)

@@ -53,14 +53,8 @@ def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
         namespace_quotas = quotas(cluster, tenant.namespace)
         for name in higher_classes:
-            _judge_class(
-                judge,
-                cluster,
-                tenant,
-                bound,
-                [q for q in namespace_quotas if name in q.classes],
-                name,
-            )
+            scoped = [quota for quota in namespace_quotas if name in quota.classes]
+            _judge_class(judge, cluster, tenant, bound, scoped, name)
 
 
 def _judge_class(
@@ -71,6 +65,7 @@ def _judge_class(
     scoped: list[Quota],
     name: str,
 ) -> None:
+    """Requests, as a dry run, a pod of the PriorityClass ``name`` that the quotas for that class must deny."""
     judge = about_namespace(judge, tenant.namespace)
     subject = f"{tenant.namespace}: pods of priority class {name}"
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)

@@ -43,8 +43,10 @@ def judge_usage(
     thresholds: usage.Thresholds | None = None,
     prices: Prices | None = None,
 ) -> None:
-    """Compares used with hard: warns at ``warn`` and fails at ``full``. Records every row and, with a price file, the
-    cost of each tenant."""
+    """Checks the used share of each quota against the thresholds: it warns at ``warn`` and fails at ``full``.
+
+    Also records the usage as a table and, with ``prices``, the cost of each tenant.
+    """
     limits = thresholds or usage.Thresholds()
     usages = usage.uses(cluster, tenants)
     if not usages:

@@ -37,6 +37,7 @@ _check = partial(check, controls=controls.TRAFFIC_INTEGRITY, on_copy="admission"
 
 
 def external_ips(_: Tenant, __: Tenant) -> Iterator[Change]:
+    # "xternal" matches both "External" and "external" in a denial.
     yield f"takes {VICTIM} as external IP", {"externalIPs": [VICTIM]}, "xternal"
 
 
@@ -70,9 +71,8 @@ def judge_fields(
     """Tries each field on create, and on an existing Service that is then changed."""
     require_created_tenants(tenants)
     pairs = with_next_tenant(tenants)
-    for tenant, other in (
-        (scoped, other) for owner, other in pairs for scoped in each_namespace([owner])
-    ):
+    by_namespace = ((scoped, other) for owner, other in pairs for scoped in each_namespace([owner]))
+    for tenant, other in by_namespace:
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
@@ -186,6 +186,7 @@ def _creation_attempt(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
     return Attempt("create a service", "POST", path, body=service(tenant, fields))
 
 
+# The Service types that are reachable from outside, by the quota resource that counts them.
 OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     "services.nodeports": ("a node port", {"type": "NodePort"}),
     "services.loadbalancers": (

@@ -40,6 +40,7 @@ class Filling:
     error: RequestError | None = None
 
     def fill(self, resource: str, most: int, tag: str) -> None:
+        """Creates up to ``most`` objects, and stops at the first error. ``tag`` marks them for deletion."""
         cluster = self.tenant.cluster
         make = quota.factories(cluster, self.tenant)[resource]
         persona = author(self.tenant, resource.split("/")[-1])
@@ -107,6 +108,7 @@ def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 def _judge_tenant(
     judge: Judge, cluster: Cluster, tenant: Tenant, resource: str, limit: int
 ) -> None:
+    """Fills all namespaces of the tenant at the same time, and checks that their total stays within ``limit``."""
     fillings = [Filling(scoped) for scoped in each_namespace([tenant])]
     tag = nonce("fill")
     objects = cluster.resource("v1", quota.factories(cluster, tenant)[resource]()["kind"])
@@ -116,7 +118,10 @@ def _judge_tenant(
         return sum(not is_terminated(obj) for obj in objects.list(namespace))
 
     def missed(namespace: str) -> int:
-        """Until its next resync, a new quota misses the objects that were created before it had a status."""
+        """Returns how many existing objects the namespace's quotas have not counted.
+
+        Until its next resync, a new quota misses the objects that were created before it had a status.
+        """
         used = [
             int(limits.used[resource]) for limits in before[namespace] if resource in limits.used
         ]

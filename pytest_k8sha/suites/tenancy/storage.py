@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 STORAGE = "storage.k8s.io"
 
+# The cluster-scoped storage resources, by API group and plural, that no tenant may write.
 MACHINERY = (
     ("", "persistentvolumes"),
     (STORAGE, "storageclasses"),
@@ -163,7 +164,7 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
 
 
 def _signs_of_use(volume: dict[str, Any]) -> str:
-    """Empty for a volume that was never used."""
+    """Returns the annotations that show that a volume was used, as text; empty if it never was."""
     annotations = annotations_of(volume)
     return ", ".join(f"{key} {annotations[key]}" for key in USED if key in annotations)
 

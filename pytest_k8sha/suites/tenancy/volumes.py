@@ -153,6 +153,7 @@ def _leave_file_on_volume(
 
 
 def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str) -> None:
+    """Checks that ``other`` finds the file neither by claiming the old volume nor on a new one."""
     subject = f"storage class {left.storage_class}: volume {left.name} of {left.tenant}"
     try:
         phase = _await_release(cluster, left)
@@ -227,6 +228,7 @@ def _judge_claim_by_name(
     subject: str,
     phase: str,
 ) -> None:
+    """Claims the old volume by its name. Passes if the claim is denied, stays unbound, or lacks the file."""
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     try:
         claim = _create_claim(cluster, other, left.storage_class, left.name)
@@ -257,6 +259,7 @@ def _why_not_bound(cluster: Cluster, left: Volume, other: Tenant, claim: str, ph
     volumes = cluster.resource("v1", "PersistentVolume")
     since: dict[str, clock.Deadline] = {}
 
+    # Returns "" once the claim is bound, the reason once it has lasted, and None until then.
     def state() -> str | None:
         if claims.get(claim, other.namespace)["status"].get("phase") == "Bound":
             return ""
@@ -290,11 +293,11 @@ def _why_not_bound(cluster: Cluster, left: Volume, other: Tenant, claim: str, ph
 def _judge_new_volume(
     judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str
 ) -> None:
+    """Checks that a new volume of the same class, on the same node, lacks the file."""
     claim = _create_claim(cluster, other, left.storage_class)
     try:
-        with escape_pods.running(cluster, [_pod_with_claim(other, image, claim, left.node)]) as (
-            pod,
-        ):
+        manifest = _pod_with_claim(other, image, claim, left.node)
+        with escape_pods.running(cluster, [manifest]) as (pod,):
             _judge_file_absent(judge, cluster, left, pod, subject)
     except NotEvaluated as error:
         judge.inconclusive(subject, str(error))

@@ -1,4 +1,8 @@
-"""The bundled checks whose result on a twin is true of its source, by their ``on_copy``. No other runs there."""
+"""Decides which bundled checks may run on the copy of a cluster.
+
+A check declares with ``on_copy`` that its result on a copy is also true of the source. Every other
+check is not evaluated there.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +23,7 @@ REHEARSALS = _checks("rehearsal")
 ALLOWED = (*AUTHORIZATION, *ADMISSION, *ACCEPTANCE, *CONFIGURATION, *REHEARSALS)
 
 ON_SOURCE = "run it on the source: --cluster NAME=context:CONTEXT"
+# Each reason, with the prefixes of the check IDs that it applies to. The first match is used.
 _REASONS = {
     "a copy has its own control plane, with other settings than the source": (
         "AVL-API AVL-AUD AVL-CRT-001 AVL-ENC AVL-ETC AVL-LDR AVL-SLO-001 AVL-VIP RST-ETC TEN-ACC-003 TEN-FLW "

@@ -476,7 +476,7 @@ def test_load_is_what_the_autoscaler_sees() -> None:
         "HorizontalPodAutoscaler",
         metrics=[{"type": "External", "external": {"metric": {"name": "queue"}}}],
     )
-    assert scaling._targets(other) == {}
+    assert scaling._cpu_targets(other) == {}
 
 
 def test_a_controllers_own_pages_are_not_its_entrance() -> None:
