@@ -18,27 +18,19 @@ STATE = "status.kubernetesResources.version.status"
 
 
 def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports a control plane that is not ready or blocks writes, and a DataStore that it cannot use."""
     replicas = value_at(control_plane, lint_rules.REPLICAS)
     location = at(control_plane, "status")
     if replicas == 0:
         raise NotEvaluated("it is scaled to zero")
 
     state = value_at(control_plane, STATE) or "missing"
-    # Kamaji's copy of the Deployment's status is not updated while the DataStore or Kamaji itself is down.
-    deployment = scope.by_name("apps", "Deployment", control_plane["metadata"]["namespace"]).get(
-        name_of(control_plane)
-    )
-    status = (
-        deployment.get("status")
-        if deployment
-        else value_at(control_plane, "status.kubernetesResources.deployment")
-    )
-    ready = value_at(status, "readyReplicas") or 0
-    if state not in {"Ready", "WriteLimited"} or ready < (replicas or 2):
-        message = f"{ready} of {replicas or 2} replicas are ready, and its status is {state}"
-        yield UNUSABLE.failed(
-            "not-ready", location, message, "read the logs of its pods, its DataStore and Kamaji"
-        )
+    ready = _ready_replicas(control_plane, scope)
+    desired = replicas or 2
+    if state not in {"Ready", "WriteLimited"} or ready < desired:
+        message = f"{ready} of {desired} replicas are ready, and its status is {state}"
+        remedy = "read the logs of its pods, its DataStore and Kamaji"
+        yield UNUSABLE.failed("not-ready", location, message, remedy)
 
     if state == "WriteLimited":
         path = "spec.writePermissions"
@@ -48,10 +40,21 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     name = lint_rules.store_of(control_plane)
     store = lint_rules.find_store(scope, name)
     if name and (store is None or value_at(store, "status.ready") is False):
-        message = f"its DataStore {name} {'is not ready' if store else 'does not exist'}"
-        yield UNUSABLE.failed(
-            "not-ready:DataStore", location, message, "restore the DataStore and its Secrets"
-        )
+        problem = "is not ready" if store else "does not exist"
+        message = f"its DataStore {name} {problem}"
+        remedy = "restore the DataStore and its Secrets"
+        yield UNUSABLE.failed("not-ready:DataStore", location, message, remedy)
+
+
+def _ready_replicas(control_plane: Object, scope: Scope) -> int:
+    deployments = scope.by_name("apps", "Deployment", control_plane["metadata"]["namespace"])
+    deployment = deployments.get(name_of(control_plane))
+    # Kamaji's copy of the Deployment's status is not updated while the DataStore or Kamaji itself is down.
+    if deployment:
+        status = deployment.get("status")
+    else:
+        status = value_at(control_plane, "status.kubernetesResources.deployment")
+    return value_at(status, "readyReplicas") or 0
 
 
 @check(
@@ -75,7 +78,7 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     """The check fails if:
 
     - two control planes share a schema, in one DataStore or in two with a common endpoint;
-    - NATS serves several;
+    - several control planes share a NATS DataStore;
     - a DataStore has a password or key inline;
     - an API server allows every request.
     """
@@ -110,7 +113,10 @@ def check_availability(judge: Judge, cluster: Cluster) -> None:
 
     - a control plane has one replica, is not ready or blocks writes;
     - its DataStore is missing, not ready or invalid;
-    - its address ranges are inconsistent. Ready replicas are read from the Deployment.
+    - its address ranges are inconsistent.
+
+    Ready replicas are read from the control plane's Deployment, or from its own status if there is
+    no Deployment. A control plane that is scaled to zero is skipped.
     """
     judge_objects(judge, cluster, lint_rules.AVAILABILITY, {lint_rules.CONTROL_PLANE: [_status]})
 

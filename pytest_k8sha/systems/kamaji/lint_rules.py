@@ -47,29 +47,29 @@ def _servers_of(control_plane: Object, scope: Scope) -> set[str]:
 
 @lint_rule(NOT_CONFINED, UNUSABLE, kinds=[CONTROL_PLANE])
 def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports a control plane that shares its schema, or a NATS DataStore, with another."""
     store = store_of(control_plane)
     schema = _schema_of(control_plane)
-    rest = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane]
-    twins = (obj for obj in rest if schema and _schema_of(obj) == schema)
-    twin = next(
-        (obj for obj in twins if _servers_of(obj, scope) & _servers_of(control_plane, scope)), None
-    )
-    if twin:
-        message = f"TenantControlPlane {name_of(twin)} uses the same schema of the same datastore"
-        remedy = (
-            "create each control plane without dataStoreSchema, or with its own; if both exist, back up the guests "
-            "first, because deleting one deletes the data of both"
-        )
-        yield NOT_CONFINED.failed(
-            "shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy
-        )
+    others = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane]
+    for other in others:
+        has_same_schema = schema and _schema_of(other) == schema
+        if has_same_schema and _servers_of(other, scope) & _servers_of(control_plane, scope):
+            message = (
+                f"TenantControlPlane {name_of(other)} uses the same schema of the same datastore"
+            )
+            remedy = (
+                "create each control plane without dataStoreSchema, or with its own; if both exist, back up the "
+                "guests first, because deleting one deletes the data of both"
+            )
+            location = at(control_plane, "spec.dataStoreSchema")
+            yield NOT_CONFINED.failed("shared-schema", location, message, remedy)
+            break
 
-    neighbours = [obj for obj in rest if store_of(obj) == store]
+    neighbours = [obj for obj in others if store_of(obj) == store]
     if neighbours and value_at(find_store(scope, store), "spec.driver") == "NATS":
         message = f"it shares the NATS DataStore {store} with {name_of(neighbours[0])}, and NATS serves only one tenant"
-        yield UNUSABLE.failed(
-            "shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore"
-        )
+        location = at(control_plane, "spec.dataStore")
+        yield UNUSABLE.failed("shared-nats", location, message, "use its own DataStore")
 
 
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])

@@ -45,51 +45,61 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
 
 
 def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
-    """The binding of a dependency has no placement: it follows the workloads that require it."""
+    """Yields the problems in the status of a binding, and raises if that status is incomplete."""
     spec = binding["spec"]
     states = value_at(binding, "status.aggregatedStatus") or []
-    remedy = "make the placement of its policy select a ready cluster with room"
-    if spec.get("placement") and (problems := list(unmet(binding, "Scheduled", remedy=remedy))):
-        yield from problems
-    elif value_at(spec, "suspension.dispatching") or value_at(
-        spec, "suspension.dispatchingOnClusters"
-    ):
-        yield Problem(
-            "its dispatching is suspended",
-            "suspended",
-            remedy="remove spec.suspension from its policy",
-        )
-    elif failed := [
-        s["clusterName"] for s in states if not s.get("applied") and s.get("appliedMessage")
-    ]:
-        yield Problem(f"it could not be applied in {', '.join(failed)}", "not-applied")
-    elif unhealthy := [
-        state["clusterName"] for state in states if state.get("health") == "Unhealthy"
-    ]:
-        yield Problem(
-            f"it is unhealthy in {', '.join(unhealthy)}",
-            "unhealthy",
-            remedy="check the workload there",
-        )
-    elif spec.get("clusters") or spec.get("requiredBy"):
-        yield from unmet(binding, "FullyApplied")
-    elif not spec.get("placement"):
-        raise NoStatus("it has neither a placement nor a workload that requires it")
+    yield from _dispatch_problems(binding, states)
 
     observed = value_at(binding, "status.schedulerObservedGeneration") or 0
     if spec.get("placement") and 0 < observed < binding["metadata"].get("generation", 0):
         raise NoStatus("the scheduler has not confirmed its latest change")
 
     unknown = [
-        s["clusterName"]
-        for s in states
-        if s.get("applied") and s.get("health", "Unknown") == "Unknown"
+        state["clusterName"]
+        for state in states
+        if state.get("applied") and state.get("health", "Unknown") == "Unknown"
     ]
     if unknown:
-        outcome = NoStatus if value_at(spec, "resource.kind") in _HAVE_HEALTH else Skipped
-        raise outcome(
-            f"it is applied, but Karmada does not know its health in {', '.join(unknown)}"
-        )
+        reason = f"it is applied, but Karmada does not know its health in {', '.join(unknown)}"
+        if value_at(spec, "resource.kind") in _HAVE_HEALTH:
+            raise NoStatus(reason)
+        raise Skipped(reason)
+
+
+def _dispatch_problems(binding: Object, states: list[Object]) -> Iterator[Problem]:
+    """Yields the problems of the first stage that failed: scheduling, dispatching, applying or health."""
+    spec = binding["spec"]
+    # The binding of a dependency has no placement: it follows the workloads that require it.
+    if spec.get("placement"):
+        remedy = "make the placement of its policy select a ready cluster with room"
+        unscheduled = list(unmet(binding, "Scheduled", remedy=remedy))
+        if unscheduled:
+            yield from unscheduled
+            return
+
+    suspensions = ("suspension.dispatching", "suspension.dispatchingOnClusters")
+    if any(value_at(spec, field) for field in suspensions):
+        remedy = "remove spec.suspension from its policy"
+        yield Problem("its dispatching is suspended", "suspended", remedy=remedy)
+        return
+
+    failed = [
+        state["clusterName"]
+        for state in states
+        if not state.get("applied") and state.get("appliedMessage")
+    ]
+    if failed:
+        yield Problem(f"it could not be applied in {', '.join(failed)}", "not-applied")
+        return
+
+    unhealthy = [state["clusterName"] for state in states if state.get("health") == "Unhealthy"]
+    if unhealthy:
+        message = f"it is unhealthy in {', '.join(unhealthy)}"
+        yield Problem(message, "unhealthy", remedy="check the workload there")
+    elif spec.get("clusters") or spec.get("requiredBy"):
+        yield from unmet(binding, "FullyApplied")
+    elif not spec.get("placement"):
+        raise NoStatus("it has neither a placement nor a workload that requires it")
 
 
 def _tolerates_forever(policy: Object, taint: Object) -> bool:
@@ -102,19 +112,49 @@ def _tolerates_forever(policy: Object, taint: Object) -> bool:
 
 
 def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
-    """Whether a ClusterTaintPolicy is known to apply to a lost member. In Pull mode, its Ready becomes Unknown."""
+    """Whether a ClusterTaintPolicy is known to apply to a member when that is lost."""
     target = spec.get("targetClusters") or {}
-    status = "Unknown" if value_at(member, "spec.syncMode") == "Pull" else "False"
-    return (
-        name in (target.get("clusterNames") or [name])
-        and name not in (target.get("exclude") or ())
-        and not target.get("fieldSelector")
-        and selects(target.get("labelSelector") or {}, value_at(member, "metadata.labels") or {})
-        and all(
-            match["conditionType"] == "Ready"
-            and (status in match["statusValues"]) == (match["operator"] == "In")
-            for match in spec["addOnConditions"]
-        )
+    if target.get("clusterNames") and name not in target["clusterNames"]:
+        return False
+    if name in (target.get("exclude") or ()):
+        return False
+    if target.get("fieldSelector"):  # it is not evaluated, so the policy is not known to apply
+        return False
+    if not selects(target.get("labelSelector") or {}, value_at(member, "metadata.labels") or {}):
+        return False
+
+    ready_when_lost = "Unknown" if value_at(member, "spec.syncMode") == "Pull" else "False"
+    for match in spec["addOnConditions"]:
+        if match["conditionType"] != "Ready":
+            return False
+        is_listed = ready_when_lost in match["statusValues"]
+        if is_listed != (match["operator"] == "In"):
+            return False
+    return True
+
+
+def _untainted_when_lost(
+    names: list[str], taint_specs: list[Object], members: dict[str, Object]
+) -> list[str]:
+    """Returns the named members to which none of these ClusterTaintPolicies is known to apply."""
+    untainted = []
+    for name in names:
+        if not any(_taints_when_lost(spec, name, members.get(name)) for spec in taint_specs):
+            untainted.append(name)
+    return untainted
+
+
+def _adds_no_execute(taint_spec: Object) -> bool:
+    if not taint_spec.get("addOnConditions"):
+        return False
+    return any(taint["effect"] == "NoExecute" for taint in taint_spec["taints"])
+
+
+def _evicts(taint_spec: Object, policy: Object) -> bool:
+    """Whether a ClusterTaintPolicy adds a taint that evicts the workloads of a propagation policy."""
+    return any(
+        taint["effect"] == "NoExecute" and not _tolerates_forever(policy, taint)
+        for taint in taint_spec["taints"]
     )
 
 
@@ -133,7 +173,7 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
-    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
+    """The check reports the linter's errors and warnings for Karmada's policies on the hub."""
     judge_objects(judge, cluster, RULES, "policy of Karmada")
 
 
@@ -184,70 +224,69 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_eviction(cluster: Cluster, judge: Judge) -> None:
-    """The flags of the controller manager are not on the hub; FLT-FED-003 proves that they are set.
+    """Judges each propagation policy that divides replicas or sets `spec.failover.cluster`. It fails
+    if no ClusterTaintPolicy adds a `NoExecute` taint. It is inconclusive if some do, but none of
+    them is known to apply to the loss of one of its members.
 
     A policy that tolerates the taints without a time limit fails if it sets
     `spec.failover.cluster`, and is skipped otherwise.
+
+    The flags of the controller manager cannot be read from the hub; FLT-FED-003 proves that they
+    are set.
     """
     scope = scope_of(cluster)
-    policies = [policy for kind in PROPAGATION for policy in scope.objects(POLICY, kind)]
-    policies = [
-        p for p in policies if is_divided(p) or value_at(p, "spec.failover.cluster") is not None
-    ]
+    policies = []
+    for kind in PROPAGATION:
+        for policy in scope.objects(POLICY, kind):
+            if is_divided(policy) or _sets_cluster_failover(policy):
+                policies.append(policy)
     require(policies, "policy that divides replicas or sets spec.failover.cluster")
-    specs = [policy["spec"] for policy in scope.objects(POLICY, "ClusterTaintPolicy")]
-    evicting = [
-        s
-        for s in specs
-        if s.get("addOnConditions") and any(t["effect"] == "NoExecute" for t in s["taints"])
-    ]
+
+    taint_specs = [policy["spec"] for policy in scope.objects(POLICY, "ClusterTaintPolicy")]
+    evicting = [spec for spec in taint_specs if _adds_no_execute(spec)]
     members = {name_of(member): member for member in scope.objects("cluster.karmada.io", "Cluster")}
     for policy in policies:
-        names = sorted(named_clusters(policy) or members) or ["a member"]
-        uncovered = [
-            n
-            for n in names
-            if not any(_taints_when_lost(spec, n, members.get(n)) for spec in evicting)
-        ]
-        if evicting and uncovered:
-            reason = f"no ClusterTaintPolicy with a NoExecute taint is known to apply when {uncovered[0]} is lost"
-            judge.inconclusive(policy, f"{reason}; check targetClusters and addOnConditions")
-            continue
+        _judge_eviction(judge, policy, evicting, members)
 
-        effective = [
-            spec
-            for spec in evicting
-            if any(
-                t["effect"] == "NoExecute" and not _tolerates_forever(policy, t)
-                for t in spec["taints"]
+
+def _sets_cluster_failover(policy: Object) -> bool:
+    return value_at(policy, "spec.failover.cluster") is not None
+
+
+def _judge_eviction(
+    judge: Judge, policy: Object, evicting: list[Object], members: dict[str, Object]
+) -> None:
+    """Judges one policy. ``evicting`` has the specs of the ClusterTaintPolicies that add a NoExecute taint."""
+    names = sorted(named_clusters(policy) or members) or ["a member"]
+    uncovered = _untainted_when_lost(names, evicting, members)
+    if evicting and uncovered:
+        reason = f"no ClusterTaintPolicy with a NoExecute taint is known to apply when {uncovered[0]} is lost"
+        judge.inconclusive(policy, f"{reason}; check targetClusters and addOnConditions")
+        return
+
+    effective = [spec for spec in evicting if _evicts(spec, policy)]
+    tolerated = _untainted_when_lost(names, effective, members)
+    namespace = policy["metadata"].get("namespace", "")
+    if evicting and tolerated:
+        reason = f"it tolerates the loss of {tolerated[0]} without a time limit"
+        if _sets_cluster_failover(policy):
+            remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
+            judge.failed(
+                policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace
             )
-        ]
-        staying = [
-            n
-            for n in names
-            if not any(_taints_when_lost(spec, n, members.get(n)) for spec in effective)
-        ]
-        namespace = policy["metadata"].get("namespace", "")
-        if evicting and staying:
-            reason = f"it tolerates the loss of {staying[0]} without a time limit"
-            if value_at(policy, "spec.failover.cluster") is None:
-                judge.skipped(policy, f"{reason}, and does not set spec.failover.cluster")
-            else:
-                remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
-                judge.failed(
-                    policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace
-                )
-            continue
+        else:
+            judge.skipped(policy, f"{reason}, and does not set spec.failover.cluster")
+        return
 
-        observation = f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint"
-        judge.that(
-            bool(evicting),
-            policy,
-            seen=observation,
-            remedy=REMEDY,
-            code="no-eviction",
-            namespace=namespace,
-        )
+    article = "a" if evicting else "no"
+    judge.that(
+        bool(evicting),
+        policy,
+        seen=f"{article} ClusterTaintPolicy adds a NoExecute taint",
+        remedy=REMEDY,
+        code="no-eviction",
+        namespace=namespace,
+    )
 
 
 CHECKS = [check_policies, check_status, check_eviction]

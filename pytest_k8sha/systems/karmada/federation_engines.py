@@ -24,10 +24,10 @@ class Karmada(HubEngine):
     name = "karmada"
     marks = (
         "karmada.io/",
-        *(
-            f"{part}.karmada.io/"
-            for part in ("propagationpolicy", "resourcebinding", "resourcetemplate", "work")
-        ),
+        "propagationpolicy.karmada.io/",
+        "resourcebinding.karmada.io/",
+        "resourcetemplate.karmada.io/",
+        "work.karmada.io/",
     )
     hub_resource = "propagationpolicies.policy.karmada.io"
     failover_remedy = REMEDY

@@ -27,20 +27,19 @@ PROPAGATION = ("PropagationPolicy", "ClusterPropagationPolicy")
 def named_clusters(policy: Object) -> set[str] | None:
     """Returns the only clusters that a policy can select; None if it does not limit them by name."""
     placement = value_at(policy, "spec.placement") or {}
-    terms = placement.get("clusterAffinities") or [placement.get("clusterAffinity") or {}]
-    terms = [
-        *terms,
-        *(overflow for term in terms for overflow in term.get("overflowAffinities") or []),
-    ]
+    affinities = placement.get("clusterAffinities") or [placement.get("clusterAffinity") or {}]
+    terms = list(affinities)
+    for affinity in affinities:
+        terms.extend(affinity.get("overflowAffinities") or [])
+
     if not all(term.get("clusterNames") for term in terms):
         return None
 
-    return {
-        name
-        for term in terms
-        for name in term["clusterNames"]
-        if name not in (term.get("exclude") or [])
-    }
+    names: set[str] = set()
+    for term in terms:
+        excluded = term.get("exclude") or []
+        names.update(name for name in term["clusterNames"] if name not in excluded)
+    return names
 
 
 def is_divided(policy: Object) -> bool:

@@ -85,18 +85,18 @@ class NodePool:
     def values(self, pod: Mapping[str, Any], key: str, existing: Iterable[str]) -> set[str]:
         """Returns the values of a label that a new node for the pod can have, out of ``existing`` and the listed
         values."""
-        listed = {
-            value
-            for r in self._requirements(key)
-            if r["operator"] == "In"
-            for value in r.get("values") or ()
-        }
-        return {
-            value
-            for value in {*existing, *listed}
-            for term in node_affinity.terms(pod)
-            if self._satisfies([*term, {"key": key, "operator": "In", "values": [value]}])
-        }
+        candidates = set(existing)
+        for requirement in self._requirements(key):
+            if requirement["operator"] == "In":
+                candidates.update(requirement.get("values") or ())
+
+        possible = set()
+        for value in candidates:
+            has_value = {"key": key, "operator": "In", "values": [value]}
+            for term in node_affinity.terms(pod):
+                if self._satisfies([*term, has_value]):
+                    possible.add(value)
+        return possible
 
     def has_unlisted_values(self, pod: Mapping[str, Any], key: str) -> bool:
         """Whether only the cloud provider limits the values of a label, as with zones that the pool does not list."""
@@ -105,44 +105,40 @@ class NodePool:
     @property
     def blocks_disruption(self) -> bool:
         """Whether a disruption budget without a schedule keeps Karpenter from replacing drifted nodes."""
-        return any(
-            str(budget.get("nodes")) in {"0", "0%"}
-            and not budget.get("schedule")
-            and "Drifted" in (budget.get("reasons") or ["Drifted"])
-            for budget in (self._spec.get("disruption") or {}).get("budgets") or []
-        )
+        disruption = self._spec.get("disruption") or {}
+        for budget in disruption.get("budgets") or []:
+            if str(budget.get("nodes")) not in {"0", "0%"} or budget.get("schedule"):
+                continue
+            reasons = budget.get("reasons")
+            if not reasons or "Drifted" in reasons:  # without reasons, it applies to all of them
+                return True
+        return False
 
     def _satisfies(self, term: list[Mapping[str, Any]]) -> bool:
         """Whether one node can meet the pool's requirements and those of the term."""
-        for key in {requirement["key"] for requirement in term}:
-            of_pool = self._requirements(key)
-            requirements = [
-                *of_pool,
-                *(requirement for requirement in term if requirement["key"] == key),
-            ]
-            candidates: list[dict[str, str]] = [{}]
-            if key in {"kubernetes.io/hostname", node_affinity.NODE_NAME}:
-                candidates = [{key: _ANY}]
-            elif of_pool or key.startswith(PROVIDED_LABELS):
-                values = {
-                    str(value)
-                    for requirement in requirements
-                    for value in requirement.get("values") or ()
-                }
-                values |= {
-                    str(int(value) + step)
-                    for value in values
-                    if value.isdecimal()
-                    for step in (-1, 1)
-                }
-                candidates = [{key: value} for value in (_ANY, *values)] + candidates
+        keys = {requirement["key"] for requirement in term}
+        return all(self._satisfies_key(term, key) for key in keys)
 
-            if not any(
-                all(_holds(requirement, labels) for requirement in requirements)
-                for labels in candidates
-            ):
-                return False
-        return True
+    def _satisfies_key(self, term: list[Mapping[str, Any]], key: str) -> bool:
+        """Whether some value of one label, or its absence, meets all requirements about that label."""
+        of_pool = self._requirements(key)
+        of_term = [requirement for requirement in term if requirement["key"] == key]
+        requirements = [*of_pool, *of_term]
+
+        without_label: dict[str, str] = {}
+        if key in {"kubernetes.io/hostname", node_affinity.NODE_NAME}:
+            # A new node has a name, which no requirement can know.
+            candidates = [{key: _ANY}]
+        elif of_pool or key.startswith(PROVIDED_LABELS):
+            candidates = [{key: value} for value in _values_to_try(requirements)]
+            candidates.append(without_label)
+        else:
+            candidates = [without_label]
+
+        for labels in candidates:
+            if all(_holds(requirement, labels) for requirement in requirements):
+                return True
+        return False
 
     def _requirements(self, key: str) -> list[Mapping[str, Any]]:
         labels = {**labels_of(self._template), NODE_POOL: self.obj["metadata"]["name"]}
@@ -164,6 +160,18 @@ def is_initializing(node: Mapping[str, Any]) -> bool:
     """Whether Karpenter created the node and has not yet seen it ready."""
     labels = labels_of(node)
     return NODE_POOL in labels and INITIALIZED not in labels
+
+
+def _values_to_try(requirements: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Returns an unlisted value of a label, the listed values, and the neighbors of numbers for Gt and Lt."""
+    values = set()
+    for requirement in requirements:
+        for value in map(str, requirement.get("values") or ()):
+            values.add(value)
+            if value.isdecimal():
+                values.add(str(int(value) - 1))
+                values.add(str(int(value) + 1))
+    return [_ANY, *values]
 
 
 def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
@@ -193,29 +201,27 @@ class Karpenter(NodeAutoscaler):
         return [NodePool(obj) for obj in self.autoscalers.objects(GROUP, "NodePool")]
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
+        # A pool whose taints the pod does not tolerate is meant for other pods, and is not mentioned.
         tolerated = [pool for pool in self.groups if pool.is_tolerated_by(pod)]
-        # The other pools are meant for other pods.
         refusals = {str(pool): pool.refusal(pod) for pool in tolerated}
         pools = [pool for pool in tolerated if not refusals[str(pool)]]
         if not pools:
-            return Growth(
-                reason="; ".join(f"{name} {refusal}" for name, refusal in refusals.items())
-            )
+            reasons = [f"{name} {refusal}" for name, refusal in refusals.items()]
+            return Growth(reason="; ".join(reasons))
         if key == HOST:
             return Growth(needed, f"Karpenter can add a node from {pools[0]}")
 
         current = set(self.inventory.domains_by_node(key).values())
-        added = {value for pool in pools for value in pool.values(pod, key, current)}.difference(
-            existing
-        )
+        added: set[str] = set()
+        for pool in pools:
+            added |= pool.values(pod, key, current)
+        added.difference_update(existing)
+
         if len(added) >= needed:
             return Growth(len(added), f"Karpenter can add a node in {', '.join(sorted(added))}")
         if len(current) < USUAL_ZONES and any(pool.has_unlisted_values(pod, key) for pool in pools):
-            return Growth(
-                len(added),
-                f"the NodePools do not list the values of {key} that they can use",
-                possibly=True,
-            )
+            reason = f"the NodePools do not list the values of {key} that they can use"
+            return Growth(len(added), reason, possibly=True)
 
         return Growth(len(added), f"the NodePools allow too few other values of {key}")
 

@@ -136,12 +136,12 @@ _FORMAT = TextFormat(
 
 @lint_rule(SYNTAX, VIRTUAL_ADDRESS, PASSWORD, files=_FORMAT)
 def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
+    """Yields the mistakes in the syntax of each file, and then those of the VRRP instances of all files."""
     instances: list[Instance] = []
-    tracked_by_group = set["TextFile"]()
+    tracked_by_group: set[TextFile] = set()
     for file in files:
-        headers = [
-            number for number, line in enumerate(file.text.split("\n")) if _YAML_HEADER.match(line)
-        ]
+        lines = file.text.split("\n")
+        headers = [number for number, line in enumerate(lines) if _YAML_HEADER.match(line)]
         for number in headers:
             message = "Keepalived ignores this block, because it is written like YAML"
             remedy = (
@@ -153,39 +153,51 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
         if PREPROCESSED.search(file.text):  # its blocks depend on the host, or are in other files
             continue
 
-        root, unmatched = config.parse(config.with_braces(file.text) if headers else file.text)
+        text = config.with_braces(file.text) if headers else file.text
+        root, unmatched = config.parse(text)
         if unmatched is not None:
             message = "this brace has no partner"
-            yield SYNTAX.failed(
-                "unmatched-brace", file.at_line(unmatched), message, "add or remove one"
-            )
+            location = file.at_line(unmatched)
+            yield SYNTAX.failed("unmatched-brace", location, message, "add or remove one")
             continue
 
-        instances += [Instance(file, root, block) for block in root.all("vrrp_instance")]
-        if any(map(_tracks, root.all("vrrp_sync_group"))):
+        instances.extend(Instance(file, root, block) for block in root.all("vrrp_instance"))
+        if any(_tracks(group) for group in root.all("vrrp_sync_group")):
             tracked_by_group.add(file)
 
+    yield from _instance_mistakes(instances, tracked_by_group)
+
+
+def _instance_mistakes(
+    instances: list[Instance], tracked_by_group: set[TextFile]
+) -> Iterator[Finding]:
+    """Checks each instance alone, and against its peers: the instances in other files that share an address."""
     holders = _holders(instances)
     order = {instance: number for number, instance in enumerate(instances)}
-    all_files = (1 << len({instance.file for instance in instances})) - 1
+    file_count = len({instance.file for instance in instances})
+    all_files = (1 << file_count) - 1  # a set of files has one bit for each
+
     for instance in instances:
         yield from _syntax(instance)
+
         groups = [holders[address] for address in instance.addresses if "$" not in address]
-        candidates = {other for group in groups for other in (*group.first, *group.highest)}
-        peers = sorted(
-            (other for other in candidates if other.file is not instance.file),
-            key=order.__getitem__,
+        candidates: set[Instance] = set()
+        for group in groups:
+            candidates.update(group.first, group.highest)
+        peers = [other for other in candidates if other.file is not instance.file]
+        peers.sort(key=lambda peer: order[peer])
+
+        is_tracked = instance.file in tracked_by_group
+        yield from _tracking(instance, has_peer=bool(peers), tracked_by_group=is_tracked)
+        if not peers:
+            continue
+
+        # If only some files have the address, they may be examples or environments, and not the hosts of one group.
+        is_group = reduce(or_, (group.files for group in groups)) == all_files
+        is_first = order[instance] < order[peers[0]]
+        yield from _with_peers(
+            instance, peers, "error" if is_group else "warning", is_first=is_first
         )
-        yield from _tracking(
-            instance, has_peer=bool(peers), tracked_by_group=instance.file in tracked_by_group
-        )
-        if peers:
-            # If only some files have the address, they may be examples or environments, and not the hosts of one group.
-            is_group = reduce(or_, (group.files for group in groups)) == all_files
-            is_first = order[instance] < order[peers[0]]
-            yield from _with_peers(
-                instance, peers, "error" if is_group else "warning", is_first=is_first
-            )
 
 
 def _holders(instances: Sequence[Instance]) -> dict[str, _Holders]:

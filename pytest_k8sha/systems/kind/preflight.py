@@ -77,21 +77,19 @@ def start_remedy(error: str, logs: Iterable[str], doubts: Iterable[Prerequisite]
     if "failed to pull image" in error:
         return "check the name of the node image, and that the engine reaches its registry; image=… names another"
 
-    text = "\n".join([error, *logs]).lower()
     symptoms = {"cgroup version": ["not run on a host using cgroup v1"]}
-    # Without inotify instances systemd does not start in a node, and kind only reports a missing log line.
-    symptoms |= {
-        f"fs.inotify.{name}": ["too many open files", "could not find a log line"]
-        for name in INOTIFY
-    }
-    remedies = [
-        need.remedy
-        for need in doubts
-        if any(symptom in text for symptom in symptoms.get(need.what, ()))
-    ]
-    return (
-        "; ".join(remedies) or "read the logs below; `k8sha doctor` checks the requirements of kind"
-    )
+    for name in INOTIFY:
+        # Without inotify instances systemd does not start in a node, and kind only reports a missing log line.
+        symptoms[f"fs.inotify.{name}"] = ["too many open files", "could not find a log line"]
+
+    text = "\n".join([error, *logs]).lower()
+    remedies = []
+    for prerequisite in doubts:
+        if any(symptom in text for symptom in symptoms.get(prerequisite.what, ())):
+            remedies.append(prerequisite.remedy)
+
+    fallback = "read the logs below; `k8sha doctor` checks the requirements of kind"
+    return "; ".join(remedies) or fallback
 
 
 def _command() -> Prerequisite:

@@ -35,26 +35,33 @@ KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
 def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
-    yield from amount_mistakes(
-        configuration, Path(__file__).with_name("relations.yaml"), CONTROL_PLANE
-    )
+    relations = Path(__file__).with_name("relations.yaml")
+    yield from amount_mistakes(configuration, relations, CONTROL_PLANE)
     for component in ("apiServer", "controllerManager", "scheduler"):
-        at = FieldPath(configuration, (component, "extraArgs"))
-        arguments = value_at(configuration, f"{component}.extraArgs")
-        version = configuration["apiVersion"].rpartition("/")[2]
-        if arguments and isinstance(arguments, list) == (version < "v1beta4" and version != "v1"):
-            form = "a mapping" if isinstance(arguments, list) else "a list of name and value"
-            message = f"kubeadm rejects the file: in {version}, extraArgs is {form}"
-            yield CONTROL_PLANE.failed(
-                "extra-args-form", at, message, f"write it as {form}", "error"
-            )
+        yield from _extra_args(configuration, component)
 
-        flags = (
-            {a["name"]: a.get("value") for a in arguments}
-            if isinstance(arguments, list)
-            else arguments or {}
-        )
-        yield from _api_server(flags, at) if component == "apiServer" else _election(flags, at)
+
+def _extra_args(configuration: Object, component: str) -> Iterator[Finding]:
+    """Yields the mistakes in the form and the values of the flags of one component."""
+    at = FieldPath(configuration, (component, "extraArgs"))
+    arguments = value_at(configuration, f"{component}.extraArgs")
+    version = configuration["apiVersion"].rpartition("/")[2]
+
+    needs_list = version >= "v1beta4" or version == "v1"
+    if arguments and isinstance(arguments, list) != needs_list:
+        form = "a list of name and value" if needs_list else "a mapping"
+        message = f"kubeadm rejects the file: in {version}, extraArgs is {form}"
+        yield CONTROL_PLANE.failed("extra-args-form", at, message, f"write it as {form}", "error")
+
+    if isinstance(arguments, list):
+        flags = {argument["name"]: argument.get("value") for argument in arguments}
+    else:
+        flags = arguments or {}
+
+    if component == "apiServer":
+        yield from _api_server(flags, at)
+    else:
+        yield from _election(flags, at)
 
 
 def _ranges(configuration: Object, scope: Scope) -> Iterator[Finding]:

@@ -75,7 +75,7 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
-    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
+    """The check reports the linter's errors and warnings for KubeFed's objects on the hub."""
     judge_objects(judge, cluster, RULES, "federated object")
 
 
@@ -92,7 +92,8 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    """Each federated object must also be in a federated namespace.
+    """Each federated object must also be in at least one cluster, and in a federated namespace
+    unless KubeFed is limited to one namespace.
 
     An object without a status, or with that of an earlier generation, is inconclusive.
     """

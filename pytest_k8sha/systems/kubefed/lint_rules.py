@@ -164,49 +164,55 @@ def _applies(target: Object, step: Step) -> bool:
     kinds=[(SCHEDULING, PREFERENCE), (TYPES, PREFERENCE)],
 )
 def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes of a ReplicaSchedulingPreference."""
     spec = obj["spec"]
     at = FieldPath(obj, ("spec",))
     namespace = obj["metadata"]["namespace"]
     kind = spec["targetKind"]
     if kind not in SCALABLE:
         message = f"KubeFed does not schedule a {kind}"
-        yield REJECTED.failed(
-            "wrong-target-kind", at / "targetKind", message, f"write {' or '.join(SCALABLE)}"
-        )
+        remedy = f"write {' or '.join(SCALABLE)}"
+        yield REJECTED.failed("wrong-target-kind", at / "targetKind", message, remedy)
         return
 
     yield from _division(spec, at)
+
     targets = scope.by_name(TYPES, kind, namespace)
     target = targets.get(name_of(obj))
     if target is None:
         if targets:
             message = f"it applies only to a {kind} of the same name, and there are only {', '.join(sorted(targets))}"
             remedy = f"give it the name of the {kind}"
-            yield BAD_DIVISION.failed(
-                "no-target", FieldPath(obj, ("metadata", "name")), message, remedy, "warning"
-            )
+            location = FieldPath(obj, ("metadata", "name"))
+            yield BAD_DIVISION.failed("no-target", location, message, remedy, "warning")
         return
 
-    selecting = (target, scope.by_name(TYPES, "FederatedNamespace", namespace).get(namespace))
-    lacking = [
-        o["kind"] for o in selecting if o and value_at(o, "spec.placement.clusterSelector") is None
-    ]
+    federated_namespace = scope.by_name(TYPES, "FederatedNamespace", namespace).get(namespace)
+    lacking = []
+    for placed in (target, federated_namespace):
+        if placed and value_at(placed, "spec.placement.clusterSelector") is None:
+            lacking.append(placed["kind"])
+
     if spec.get("intersectWithClusterSelector") and lacking:
         message = (
             f"the {lacking[0]} has no clusterSelector, so the intersection is empty: KubeFed never divides the "
             "replicas, and moves none when a cluster is lost"
         )
         remedy = f"remove intersectWithClusterSelector, or give the {kind} and the FederatedNamespace a clusterSelector"
-        yield NO_FAILOVER.failed(
-            "empty-intersection", at / "intersectWithClusterSelector", message, remedy
-        )
+        location = at / "intersectWithClusterSelector"
+        yield NO_FAILOVER.failed("empty-intersection", location, message, remedy)
 
-    overrides = value_at(target, "spec.overrides") or []
-    fixed = [
-        o["clusterName"]
-        for o in overrides
-        if any(s["path"] == REPLICAS for s in o.get("clusterOverrides") or [])
-    ]
+    yield from _overwritten_replicas(target)
+
+
+def _overwritten_replicas(target: Object) -> Iterator[Finding]:
+    """Reports the overrides of replicas in a federated workload whose replicas the scheduler divides."""
+    fixed = []
+    for override in value_at(target, "spec.overrides") or []:
+        steps = override.get("clusterOverrides") or []
+        if any(step["path"] == REPLICAS for step in steps):
+            fixed.append(override["clusterName"])
+
     # On a cluster, the scheduler has written these overrides.
     if fixed and "uid" not in target["metadata"]:
         message = (

@@ -19,35 +19,26 @@ def kyverno_rules(policy: Object, namespace: Mapping[str, Any]) -> Iterator[Engi
     """Yields the validating rules of a policy that are enforced in the namespace with this metadata."""
     spec = policy["spec"]
     for rule in spec.get("rules") or []:
-        action = (
-            (rule.get("validate") or {}).get("failureAction")
-            or spec.get("validationFailureAction")
-            or ""
-        )
-        matches = [
-            entry for entry in _filters(rule.get("match")) if matches_namespace(entry, namespace)
-        ]
-        if not (rule.get("validate") and action.lower() == "enforce" and matches):
+        validate = rule.get("validate") or {}
+        action = validate.get("failureAction") or spec.get("validationFailureAction") or ""
+        filters = _filters(rule.get("match"))
+        matches = [entry for entry in filters if matches_namespace(entry, namespace)]
+        if not (validate and action.lower() == "enforce" and matches):
             continue
 
-        objects, namespaces = (
-            [
-                *(entry[key] for entry in matches if entry.get(key)),
-                *(
-                    _negated(entry[key])
-                    for entry in _filters(rule.get("exclude"))
-                    if entry.get(key)
-                ),
-            ]
-            for key in ("selector", "namespaceSelector")
-        )
-        only_new = tuple(sorted(_workloads(matches, "CREATE") - _workloads(matches, "UPDATE")))
-        yield EngineRule(
-            f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}",
-            objects,
-            namespaces,
-            only_new,
-        )
+        exclusions = _filters(rule.get("exclude"))
+        objects = _selectors("selector", matches, exclusions)
+        namespaces = _selectors("namespaceSelector", matches, exclusions)
+        only_new = _workloads(matches, "CREATE") - _workloads(matches, "UPDATE")
+        name = f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}"
+        yield EngineRule(name, objects, namespaces, tuple(sorted(only_new)))
+
+
+def _selectors(key: str, matches: list[Object], exclusions: list[Object]) -> list[Any]:
+    """Returns the selectors under ``key`` that limit a rule. Those of its exclusions are negated."""
+    required = [entry[key] for entry in matches if entry.get(key)]
+    negated = [_negated(entry[key]) for entry in exclusions if entry.get(key)]
+    return [*required, *negated]
 
 
 def _filters(match: Object | None) -> list[Object]:
@@ -56,14 +47,18 @@ def _filters(match: Object | None) -> list[Object]:
 
 
 def _workloads(filters: list[Object], operation: str) -> set[str]:
-    """Returns the workload resources that match. Includes pods: Kyverno also applies pod rules to pod templates."""
-    plurals = {"pods", *(resource for _, resource in WORKLOADS)}
-    matching = [entry for entry in filters if operation in (entry.get("operations") or [operation])]
-    return plurals & {
-        f"{kind.rpartition('/')[2].lower()}s"
-        for entry in matching
-        for kind in entry.get("kinds") or []
-    }
+    """Returns the workload resources that the filters match for an operation."""
+    matched = set()
+    for entry in filters:
+        if entry.get("operations") and operation not in entry["operations"]:
+            continue
+        for qualified_kind in entry.get("kinds") or []:
+            kind = qualified_kind.rpartition("/")[2]
+            matched.add(f"{kind.lower()}s")
+
+    # Pods count, because Kyverno also applies the rules for pods to pod templates.
+    workloads = {"pods", *(resource for _, resource in WORKLOADS)}
+    return workloads & matched
 
 
 def _negated(selector: Object) -> Object:

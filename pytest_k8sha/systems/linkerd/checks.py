@@ -145,46 +145,40 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
 def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
     """The check finds the mistakes of LNT-043 in routes, such as weights that are all 0 or a backend
     with a port that its Service lacks. It also finds a weighted backend that does not exist, and a
-    route that its parent did not accept.
+    route that its parent did not accept. An HTTPRoute without problems is inconclusive until
+    Linkerd's policy controller has written its status.
     """
     scope = Scope(cluster.snapshot.of_kind)
-    kinds = (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE)
-    objects = [obj for kind in kinds for obj in scope.objects(*kind)]
-    objects = [
-        obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces
-    ]
+    objects: list[Object] = []
+    for kind in (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE):
+        objects.extend(scope.objects(*kind))
+    if namespaces:
+        objects = [obj for obj in objects if obj["metadata"]["namespace"] in namespaces]
     require(objects, "HTTPRoute, TrafficSplit or ServiceProfile of Linkerd")
+
     for obj in objects:
         problems = _problems(traffic_rules.traffic_mistakes(obj, scope))
-        for _, namespace, name, _, has_weight in (
-            each for group in traffic_rules.backends(obj) for each in group
-        ):
-            if name and has_weight and name not in scope.by_name("", "Service", namespace):
-                remedy = (
-                    "correct the name; for a mirrored Service, check its Link and its export label"
-                )
-                problems.append(
-                    Problem(
-                        f"the backend {namespace}/{name} does not exist",
-                        "no-backend",
-                        remedy=remedy,
-                    )
-                )
+        problems.extend(_missing_backends(obj, scope))
 
-        parents = [
-            each
-            for each in value_at(obj, "status.parents") or ()
-            if each["controllerName"] == CONTROLLER
-        ]
+        parents = value_at(obj, "status.parents") or ()
+        controllers = [parent["controllerName"] for parent in parents]
         for parent, reason in refusals(obj):
-            problems.append(
-                Problem(f"its parent {parent['name']} did not accept it: {reason}", "not-accepted")
-            )
+            message = f"its parent {parent['name']} did not accept it: {reason}"
+            problems.append(Problem(message, "not-accepted"))
 
-        if problems or parents or obj["kind"] != "HTTPRoute":
+        if problems or CONTROLLER in controllers or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:
             judge.inconclusive(obj, "Linkerd's policy controller has written no status")
+
+
+def _missing_backends(route: Object, scope: Scope) -> Iterator[Problem]:
+    remedy = "correct the name; for a mirrored Service, check its Link and its export label"
+    for group in traffic_rules.backends(route):
+        for _, namespace, name, _, has_weight in group:
+            if name and has_weight and name not in scope.by_name("", "Service", namespace):
+                message = f"the backend {namespace}/{name} does not exist"
+                yield Problem(message, "no-backend", remedy=remedy)
 
 
 @check(
@@ -202,37 +196,39 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
 )
 def check_links(cluster: Cluster, judge: Judge) -> None:
     """The check finds a Link without credentials, a selector, or the details of its gateway. It also
-    finds a Service that failed to mirror, and a mirror without a Link or a ready endpoint.
+    finds a Service that failed to mirror, and a mirror without a Link or a ready endpoint. A Link
+    that mirrors no Service is inconclusive.
     """
     scope = Scope(cluster.snapshot.of_kind)
     all_links = scope.objects(links.GROUP, "Link")
-    services = scope.objects("", "Service")
-    mirrors = [
-        obj
-        for obj in services
-        if labels_of(obj).get(MIRROR) == "true" and SOURCE_CLUSTER in labels_of(obj)
-    ]
-    exports = [(service, _problems(links.export_mistakes(service, scope))) for service in services]
-    require(
-        [*all_links, *mirrors, *(service for service, problems in exports if problems)],
-        "Link of Linkerd",
-    )
+    mirrors = []
+    faulty_exports = []
+    for service in scope.objects("", "Service"):
+        labels = labels_of(service)
+        if labels.get(MIRROR) == "true" and SOURCE_CLUSTER in labels:
+            mirrors.append(service)
+        problems = _problems(links.export_mistakes(service, scope))
+        if problems:
+            faulty_exports.append((service, problems))
+
+    exported = [service for service, _ in faulty_exports]
+    require([*all_links, *mirrors, *exported], "Link of Linkerd")
+
     for link in all_links:
         problems = [*_problems(links.link_mistakes(link, scope)), *mirror_failures(link)]
         target = value_at(link, "spec.targetClusterName")
-        count = sum(labels_of(mirror)[SOURCE_CLUSTER] == target for mirror in mirrors)
-        if problems or count or value_at(link, "status.federatedServices"):
+        has_mirror = any(labels_of(mirror)[SOURCE_CLUSTER] == target for mirror in mirrors)
+        if problems or has_mirror or value_at(link, "status.federatedServices"):
             report_problems(judge, link, problems, f"it mirrors the Services of {target}")
         else:
-            judge.inconclusive(
-                link, f"it mirrors no Service: {target} exports none, or cannot be read"
-            )
+            reason = f"it mirrors no Service: {target} exports none, or cannot be read"
+            judge.inconclusive(link, reason)
 
     targets = {value_at(link, "spec.targetClusterName") for link in all_links}
     for mirror in mirrors:
         _judge_mirror(judge, mirror, scope, is_linked=labels_of(mirror)[SOURCE_CLUSTER] in targets)
 
-    for service, problems in (export for export in exports if export[1]):
+    for service, problems in faulty_exports:
         report_problems(judge, service, problems, "")
 
 

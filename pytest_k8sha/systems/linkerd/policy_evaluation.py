@@ -48,7 +48,10 @@ DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"
 ACCESS_POLICIES = (
     "deny",
     "audit",
-    *(f"{s}-{c}authenticated" for s in ("all", "cluster") for c in ("", "un")),
+    "all-authenticated",
+    "all-unauthenticated",
+    "cluster-authenticated",
+    "cluster-unauthenticated",
 )
 CONTROLLER = "linkerd.io/policy-controller"
 PROXY_PORT = 4143
@@ -149,44 +152,40 @@ class Linkerd(Mesh):
 
     def conditions(self) -> Iterator[Condition]:
         yield self._access("cluster-unauthenticated")
-        yield from map(
-            _subnets, {proxy.skipped_subnets for proxy in map(self.proxy, self._view.pods) if proxy}
-        )
-        for server in (server for servers in self._servers.values() for server in servers):
-            yield from (selected(server.selector, "target"), *(step.when for step in server.steps))
+
+        proxies = [self.proxy(pod) for pod in self._view.pods]
+        for subnets in {proxy.skipped_subnets for proxy in proxies if proxy}:
+            yield _subnets(subnets)
+
+        for servers in self._servers.values():
+            for server in servers:
+                yield selected(server.selector, "target")
+                for step in server.steps:
+                    yield step.when
 
     def proxy(self, pod: Object) -> Proxy | None:
-        container = next(
-            (each for each in containers(pod) if each["name"] == "linkerd-proxy"), None
-        )
-        if container is None:
+        """Returns the settings of the proxy that runs in a pod; None if the pod has none."""
+        sidecars = (each for each in containers(pod) if each["name"] == "linkerd-proxy")
+        sidecar = next(sidecars, None)
+        if sidecar is None:
             return None
 
-        environment = {
-            entry["name"]: entry.get("value", "") for entry in container.get("env") or ()
-        }
-        arguments = [
-            a
-            for each in containers(pod)
-            if each["name"] == "linkerd-init"
-            for a in each.get("args") or ()
-        ]
-        options = dict(pairwise(arguments))
-        ignored = options.get("--inbound-ports-to-ignore", "").split(",")
-        # The first two ports are the proxy's own. These and the chart's defaults count only if the pod declares them.
-        used = {number for protocol, number in declared_ports(pod) if protocol == TCP} - OWN_PORTS
-        unused = {
-            port
-            for port in (*ignored[:2], *SKIPPED_BY_DEFAULT)
-            if port.isdecimal() and int(port) not in used
-        }
-        skipped = [port for port in ignored if port not in unused]
+        variables = sidecar.get("env") or ()
+        environment = {entry["name"]: entry.get("value", "") for entry in variables}
         injected_policy = environment.get("LINKERD2_PROXY_INBOUND_DEFAULT_POLICY", "")
+
+        arguments: list[str] = []
+        for container in containers(pod):
+            if container["name"] == "linkerd-init":
+                arguments.extend(container.get("args") or ())
+        options = dict(pairwise(arguments))
+        ports = _skipped_ports(pod, options.get("--inbound-ports-to-ignore", ""))
+
         proxy = self._configured(pod, injected_policy)
         # An annotation that is added later does not change what the init container has redirected.
         if arguments:
             subnets = options.get("--subnets-to-ignore", "")
-            proxy = replace(proxy, skipped_ports=",".join(skipped), skipped_subnets=subnets)
+            proxy = replace(proxy, skipped_ports=ports, skipped_subnets=subnets)
 
         initial_policy = injected_policy or proxy.default_policy
         return replace(proxy, skips_ipv6="--ipv6=false" in arguments, initial_policy=initial_policy)
@@ -207,58 +206,55 @@ class Linkerd(Mesh):
 
     def inbound(self, target: Workload) -> InboundProxy | None:
         namespace = self._view.namespaces[target.pod.namespace.name]
-        servers = [
-            s
-            for s in self._servers.get(name_of(namespace), ())
-            if s.selector.matches(target.pod.labels)
-        ]
+        in_namespace = self._servers.get(name_of(namespace), ())
+        servers = [server for server in in_namespace if server.selector.matches(target.pod.labels)]
         proxy = self.proxy(target.obj) if target.count else self._configured(namespace)
         if proxy is None:
-            why = "the pod has no Linkerd proxy to enforce its Server"
             if not servers:
                 return None
+            why = "the pod has no Linkerd proxy to enforce its Server"
             return InboundProxy((allow_all(why, default=True),), exists=False)
 
-        if not (servers or proxy.identity_ports) and proxy.default_policy in {
-            "all-unauthenticated",
-            "audit",
-        }:
+        allows_by_default = proxy.default_policy in {"all-unauthenticated", "audit"}
+        if allows_by_default and not servers and not proxy.identity_ports:
             return None
 
         injection = annotations_of(namespace).get("linkerd.io/inject")
         if not target.count and injection not in {"enabled", "ingress"}:
-            names = ", ".join(server.steps[-1].why for server in servers[:3])
-            doubt = Unknown(f"{names} for a new pod, which may get no proxy")
             if not servers:
                 return None
+            names = ", ".join(server.steps[-1].why for server in servers[:3])
+            doubt = Unknown(f"{names} for a new pod, which may get no proxy")
             return InboundProxy((Step(doubt, "allow"),), exists=False)
 
+        steps = self._bypasses(target, proxy, servers)
+        for server in servers:
+            steps.extend(server.steps)
+        if proxy.default_policy != "audit":
+            lacks_identity = all_of([tcp_ports(proxy.identity_ports), negate(self.member)])
+            steps.append(Step(lacks_identity, "deny"))
+
+        why = f"no Server selects the port, and Linkerd's default policy is {proxy.default_policy}"
+        steps.append(Step(self._access(proxy.default_policy), "allow", why, default=True))
+        return InboundProxy(tuple(steps), PROXY_PORT)
+
+    def _bypasses(self, target: Workload, proxy: Proxy, servers: Sequence[Server]) -> list[Step]:
+        """Returns the steps that allow the connections on which no Server decides."""
         # A client's proxy connects to the port of this proxy, so a skipped subnet does not let it pass.
         subnets = all_of([_subnets(proxy.skipped_subnets), negate(self.member)])
-        declared = any_of(
-            port_range(TCP, n, n) for protocol, n in declared_ports(target.obj) if protocol == TCP
-        )
+        ports = [number for protocol, number in declared_ports(target.obj) if protocol == TCP]
+        declared = any_of(port_range(TCP, port, port) for port in ports)
         undeclared = all_of([any_of(server.steps[-1].when for server in servers), negate(declared)])
         first_request = all_of([undeclared, self._access(proxy.initial_policy)])
+        ipv6 = within("target", ["::/0"]) if proxy.skips_ipv6 else False
+
         bypasses: dict[str, Condition] = {
             "the port skips the Linkerd proxy": tcp_ports(proxy.skipped_ports),
             "the source's subnet skips the Linkerd proxy": subnets,
             "the pod does not declare the port, so its Server misses the first request": first_request,
-            "IPv6 skips the Linkerd proxy, because disableIPv6 is set": proxy.skips_ipv6
-            and within("target", ["::/0"]),
+            "IPv6 skips the Linkerd proxy, because disableIPv6 is set": ipv6,
         }
-        steps = [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
-        steps += [step for server in servers for step in server.steps]
-        if proxy.default_policy != "audit":
-            steps.append(
-                Step(all_of([tcp_ports(proxy.identity_ports), negate(self.member)]), "deny")
-            )
-
-        why = f"no Server selects the port, and Linkerd's default policy is {proxy.default_policy}"
-        return InboundProxy(
-            (*steps, Step(self._access(proxy.default_policy), "allow", why, default=True)),
-            PROXY_PORT,
-        )
+        return [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
 
     def _access(self, policy: str) -> Condition:
         scope, _, clients = policy.partition("-")
@@ -417,6 +413,16 @@ class Linkerd(Mesh):
                 matches.append(all_of([home, equals("source", "account", reference["name"])]))
 
         return all_of([self.member, any_of(matches)])
+
+
+def _skipped_ports(pod: Object, option: str) -> str:
+    """Returns the ports of --inbound-ports-to-ignore that matter for a pod."""
+    ignored = option.split(",")
+    # The first two ports are the proxy's own. These and the chart's defaults count only if the pod declares them.
+    implicit = (*ignored[:2], *SKIPPED_BY_DEFAULT)
+    declared = {number for protocol, number in declared_ports(pod) if protocol == TCP} - OWN_PORTS
+    unused = {port for port in implicit if port.isdecimal() and int(port) not in declared}
+    return ",".join(port for port in ignored if port not in unused)
 
 
 def _subnets(text: str) -> Condition:

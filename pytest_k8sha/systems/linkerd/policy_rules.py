@@ -81,14 +81,15 @@ def referenced_kind(reference: Object, kinds: Sequence[tuple[str, str]]) -> tupl
 def _unsupported(
     reference: Object, at: FieldPath, kinds: Sequence[tuple[str, str]]
 ) -> Iterator[Finding]:
-    if referenced_kind(reference, kinds) is None:
-        name = ".".join(filter(None, (reference["kind"], reference.get("group"))))
-        allowed = ", ".join(
-            f"{kind} with the group {group}" if group else kind for group, kind in kinds
-        )
-        yield REJECTED.failed(
-            "unsupported-reference", at, f"it cannot refer to {name}", f"use one of: {allowed}"
-        )
+    """Reports a reference that is to none of the ``kinds``."""
+    if referenced_kind(reference, kinds) is not None:
+        return
+
+    parts = (reference["kind"], reference.get("group"))
+    name = ".".join(part for part in parts if part)
+    allowed = [f"{kind} with the group {group}" if group else kind for group, kind in kinds]
+    remedy = f"use one of: {', '.join(allowed)}"
+    yield REJECTED.failed("unsupported-reference", at, f"it cannot refer to {name}", remedy)
 
 
 def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
@@ -101,28 +102,34 @@ def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
 
 
 def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]:
+    """Yields the invalid values of a Server, and a port that its pods do not declare."""
     spec = server["spec"]
     at = FieldPath(server, ("spec",))
     for field, values in (("accessPolicy", ACCESS_POLICIES), ("proxyProtocol", PROTOCOLS)):
         if spec.get(field, values[0]) not in values:
+            message = f"{field} cannot be {spec[field]}"
             remedy = f"use one of: {', '.join(values)}"
-            yield REJECTED.failed(
-                f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy
-            )
+            yield REJECTED.failed(f"invalid:{field}", at / field, message, remedy)
 
     port = spec["port"]
     selected = selected_pods(server, pods)
-    entries = [
-        entry for pod in selected for each in containers(pod) for entry in each.get("ports") or ()
-    ]
-    names, numbers = ({entry.get(key) for entry in entries} for key in ("name", "containerPort"))
-    if selected and isinstance(port, int) and port not in {*numbers, *OWN_PORTS, PROXY_PORT}:
+    if not selected:
+        return
+
+    entries: list[Object] = []
+    for pod in selected:
+        for container in containers(pod):
+            entries.extend(container.get("ports") or ())
+    names = {entry.get("name") for entry in entries}
+    numbers = {entry.get("containerPort") for entry in entries}
+
+    if isinstance(port, int) and port not in {*numbers, *OWN_PORTS, PROXY_PORT}:
         message = f"its pods do not declare port {port}, so the default policy decides the first request after a pause"
         remedy = f"add containerPort: {port} to the container that listens on it"
         yield INEFFECTIVE_POLICY.failed("undeclared-port", at / "port", message, remedy)
 
     # The injector adds ports whose names begin with linkerd-.
-    if selected and isinstance(port, str) and port not in names and not port.startswith("linkerd-"):
+    if isinstance(port, str) and port not in names and not port.startswith("linkerd-"):
         message = f"its pods have no container port named {port}, so it protects no port"
         remedy = "use the name of a container port, or its number without quotes"
         yield INEFFECTIVE_POLICY.failed("unknown-port", at / "port", message, remedy)

@@ -35,59 +35,57 @@ def fix_replicas(cluster: Cluster, volume: Object, problem: Problem) -> Fix | No
     """Returns a fix if the volume is attached and healthy, and three nodes have a replica of it or room for one."""
     spec = volume["spec"]
     status = volume.get("status") or {}
-    namespace = volume["metadata"]["namespace"]
-    is_fixed_at_one = (
-        spec.get("dataLocality") == "strict-local" or spec.get("cloneMode") == LINKED_CLONE
-    )
-    is_busy = spec.get("migrationNodeID") or spec.get("Standby") or status.get("restoreRequired")
-    if (
-        problem.code != "few-replicas"
-        or status.get("robustness") != "healthy"
-        or is_fixed_at_one
-        or is_busy
-    ):
+    if problem.code != "few-replicas" or status.get("robustness") != "healthy":
         return None
-
-    nodes = [
-        node
-        for node in cluster.snapshot.list(API_VERSION, "Node", namespace)
-        if _can_hold(node, volume)
-    ]
-    settings = {
-        name_of(s): s.get("value") for s in cluster.snapshot.list(API_VERSION, "Setting", namespace)
-    }
-    override = spec.get("replicaZoneSoftAntiAffinity")
-    needs_zones = override == "disabled" or (
-        override != "enabled" and settings.get(SHARE_ZONES) == "false"
-    )
-    if (
-        len({value_at(node, "status.zone") if needs_zones else name_of(node) for node in nodes})
-        < COPIES
-    ):
+    if spec.get("dataLocality") == "strict-local" or spec.get("cloneMode") == LINKED_CLONE:
+        return None  # such a volume has exactly one replica
+    if spec.get("migrationNodeID") or spec.get("Standby") or status.get("restoreRequired"):
+        return None
+    if _count_failure_domains(cluster, volume) < COPIES:
         return None
 
     summary = (
         f"Set spec.numberOfReplicas to {COPIES}; the volume stays in use, and is degraded until Longhorn has built the "
         "new replicas (new volumes still get the number in their StorageClass)."
     )
-    return Fix(summary, (changes.patch(volume, {"spec": {"numberOfReplicas": COPIES}}, "merge"),))
+    patch = changes.patch(volume, {"spec": {"numberOfReplicas": COPIES}}, "merge")
+    return Fix(summary, (patch,))
+
+
+def _count_failure_domains(cluster: Cluster, volume: Object) -> int:
+    """Counts the nodes that can hold a replica, or their zones if two replicas must not share one."""
+    namespace = volume["metadata"]["namespace"]
+    nodes = cluster.snapshot.list(API_VERSION, "Node", namespace)
+    usable = [node for node in nodes if _can_hold(node, volume)]
+    settings = cluster.snapshot.list(API_VERSION, "Setting", namespace)
+    values = {name_of(setting): setting.get("value") for setting in settings}
+
+    override = volume["spec"].get("replicaZoneSoftAntiAffinity")
+    if override in {"enabled", "disabled"}:
+        needs_zones = override == "disabled"
+    else:
+        needs_zones = values.get(SHARE_ZONES) == "false"
+
+    if needs_zones:
+        return len({value_at(node, "status.zone") for node in usable})
+    return len({name_of(node) for node in usable})
 
 
 def _can_hold(node: Object, volume: Object) -> bool:
-    disks = value_at(node, "status.diskStatus") or {}
-    replicas = (
-        replica for disk in disks.values() for replica in disk.get("scheduledReplica") or {}
-    )
-    if any(replica.startswith(f"{name_of(volume)}-r-") for replica in replicas):
-        return True
-    return (
-        condition(node, "Ready").get("status") == "True"
-        and _accepts(node["spec"], node.get("status") or {}, volume["spec"].get("nodeSelector"))
-        and any(
-            _has_room(d, disks.get(name) or {}, volume)
-            for name, d in (node["spec"].get("disks") or {}).items()
-        )
-    )
+    """Whether a node has a replica of the volume, or can take a new one."""
+    disk_states = value_at(node, "status.diskStatus") or {}
+    for state in disk_states.values():
+        replicas = state.get("scheduledReplica") or {}
+        if any(replica.startswith(f"{name_of(volume)}-r-") for replica in replicas):
+            return True
+
+    if condition(node, "Ready").get("status") != "True":
+        return False
+    if not _accepts(node["spec"], node.get("status") or {}, volume["spec"].get("nodeSelector")):
+        return False
+
+    disks = node["spec"].get("disks") or {}
+    return any(_has_room(disk, disk_states.get(name) or {}, volume) for name, disk in disks.items())
 
 
 def _accepts(spec: Object, status: Object, selector: list[str] | None) -> bool:
@@ -166,6 +164,9 @@ LONGHORN = (_VOLUMES,)
     ],
 )
 def check_volumes(volume: Object) -> list[Problem]:
+    """A sharded volume needs two parity chunks instead of three replicas. An unknown health fails
+    only for a volume that is attached.
+    """
     return combine(_VOLUMES.wrong(volume), _VOLUMES.remedy)
 
 

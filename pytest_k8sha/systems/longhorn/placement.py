@@ -38,7 +38,8 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
 )
 def check_placement(cluster: Cluster, judge: Judge) -> None:
     """Replicas may be in one zone only if no other zone has a node for one. Soft anti-affinity for
-    nodes fails.
+    nodes fails, because it lets Longhorn rebuild a replica next to another. A volume with fewer
+    than two scheduled replicas is skipped, and left to AVL-STO-002.
     """
     volumes = cluster.snapshot.current(API_VERSION, "Volume")
     if not volumes:
@@ -68,37 +69,42 @@ def check_placement(cluster: Cluster, judge: Judge) -> None:
 def placement_problems(
     volume: Object, hosts: Sequence[str], nodes: Mapping[str, Object], *, may_share: bool
 ) -> Iterator[Problem]:
-    """``hosts`` has the node of each replica, and ``may_share`` is the global setting `SHARE_NODES`."""
+    """Reports replicas that share a node or a zone, or that may come to share a node.
+
+    ``hosts`` has the node of each replica, and ``may_share`` is the global setting `SHARE_NODES`.
+    """
     [(host, count)] = Counter(hosts).most_common(1)
     zones = {value_at(nodes.get(name), "status.zone") for name in hosts}
-    tags = set(volume["spec"].get("nodeSelector") or [])
-    schedulable = [node for node in nodes.values() if node["spec"].get("allowScheduling")]
-    candidates = [node for node in schedulable if tags <= {*(node["spec"].get("tags") or [])}]
-    other_zones = sorted(
-        filter(None, {value_at(node, "status.zone") for node in candidates} - zones)
-    )
+    other_zones = sorted(_schedulable_zones(volume, nodes) - zones)
     if count > 1:
+        message = f"{count} of its {len(hosts)} replicas are on node {host}"
         remedy = f"provide a node with free space for each replica, and {_REBALANCE}"
-        yield Problem(
-            f"{count} of its {len(hosts)} replicas are on node {host}",
-            "replicas-share-node",
-            remedy=remedy,
-        )
+        yield Problem(message, "replicas-share-node", remedy=remedy)
     elif len(zones) == 1 and all(zones) and other_zones:
         message = f"all of its replicas are in zone {zones.pop()}, although {other_zones[0]} has a node for one"
-        yield Problem(
-            message,
-            "replicas-share-zone",
-            remedy=f"provide free space in another zone, and {_REBALANCE}",
-        )
+        remedy = f"provide free space in another zone, and {_REBALANCE}"
+        yield Problem(message, "replicas-share-zone", remedy=remedy)
 
     override = volume["spec"].get("replicaSoftAntiAffinity")
-    if override == "enabled" or (may_share and override != "disabled"):
-        source = (
-            "spec.replicaSoftAntiAffinity"
-            if override == "enabled"
-            else f"the setting {SHARE_NODES}"
-        )
-        remedy = f"first provide a node with free space for each replica, then turn off {source}"
-        message = f"{source} lets Longhorn rebuild a replica on a node that already has one"
-        yield Problem(message, "replicas-may-share-node", remedy=remedy)
+    if override == "enabled":
+        source = "spec.replicaSoftAntiAffinity"
+    elif may_share and override != "disabled":
+        source = f"the setting {SHARE_NODES}"
+    else:
+        return
+
+    remedy = f"first provide a node with free space for each replica, then turn off {source}"
+    message = f"{source} lets Longhorn rebuild a replica on a node that already has one"
+    yield Problem(message, "replicas-may-share-node", remedy=remedy)
+
+
+def _schedulable_zones(volume: Object, nodes: Mapping[str, Object]) -> set[str]:
+    """Returns the zones with a node that allows scheduling, and has the tags that the volume selects."""
+    required_tags = set(volume["spec"].get("nodeSelector") or [])
+    zones = set()
+    for node in nodes.values():
+        zone = value_at(node, "status.zone")
+        tags = set(node["spec"].get("tags") or [])
+        if zone and node["spec"].get("allowScheduling") and required_tags <= tags:
+            zones.add(zone)
+    return zones

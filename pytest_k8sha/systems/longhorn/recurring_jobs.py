@@ -71,53 +71,55 @@ ENABLED = "enabled"
     ],
 )
 def judge_volumes(judge: Judge, cluster: Cluster) -> None:
-    """Checks every Longhorn volume. Raises `NotEvaluated` without a volume, and on a cluster
-    without Longhorn.
-
-    Each volume needs a recurring job that creates backups or snapshots. Backups also need an
+    """Each volume needs a recurring job that creates backups or snapshots. Backups also need an
     available BackupTarget, a newest Backup that did not fail, and a `lastBackupAt` that is not
-    overdue.
-
-    Longhorn's snapshot jobs are evaluated by the volumes that they select, not by the results of
+    overdue. Snapshot jobs are evaluated by the volumes that they select, not by the results of
     their runs.
 
     A backup is *overdue* when it is older than the longest interval of its schedule plus half of
     that interval (at least 1 h, at most 12 h): 36 h for a daily schedule.
+
+    A faulted volume fails. A detached one is inconclusive, unless the setting
+    `allow-recurring-job-while-volume-detached` is on. A volume that is being restored is skipped,
+    and a linked clone needs no job. The check is not evaluated without a Longhorn volume.
     """
     jobs = cluster.resource(API_VERSION, "RecurringJob").list()
     volumes = cluster.resource(API_VERSION, "Volume").list()
     if not volumes:
         raise NotEvaluated("there is no Volume")
 
-    backup_jobs = [job for job in jobs if _saves(job)]
-    attaches = False
-    if any((volume.get("status") or {}).get("state") == "detached" for volume in volumes):
-        settings = cluster.resource(API_VERSION, "Setting").list()
-        attaches = any(
-            s["metadata"]["name"] == WHILE_DETACHED and s.get("value") == "true" for s in settings
-        )
+    saving_jobs = [job for job in jobs if _saves(job)]
+    has_detached = any(value_at(volume, "status.state") == "detached" for volume in volumes)
+    attaches = has_detached and _runs_while_detached(cluster)
 
     targets = _list(cluster, "BackupTarget")
     attempts = _list(cluster, "Backup")
-    newest = {} if isinstance(attempts, K8shaError) else _newest_by_volume(attempts)
     if isinstance(attempts, K8shaError):
-        judge.skipped(
-            "the result of the newest Backup of each volume",
-            f"cannot list the kind Backup: {attempts}",
-        )
+        subject = "the result of the newest Backup of each volume"
+        judge.skipped(subject, f"cannot list the kind Backup: {attempts}")
+        attempts = []
+    newest = _newest_by_volume(attempts)
 
+    backup_jobs = [job for job in saving_jobs if "backup" in job["spec"]["task"]]
     for volume in volumes:
-        result = _job_coverage(volume, backup_jobs, attaches=attaches)
-        backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume)]
-        problems = []
-        if backups and (result.is_passed or result.is_inconclusive):
+        coverage = _job_coverage(volume, saving_jobs, attaches=attaches)
+        own_jobs = [job for job in backup_jobs if _runs_for(job, volume)]
+        problems: list[Finding] = []
+        if own_jobs and (coverage.is_passed or coverage.is_inconclusive):
+            problems.extend(_target(volume, targets))
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
-            problems = [
-                *_target(volume, targets),
-                *(_last_backup(volume, backups) if result.is_passed else ()),
-            ]
-            problems = problems or [*_failed_backup(volume, newest.get(volume["metadata"]["name"]))]
-        judge.add(problems or [result])
+            if coverage.is_passed:
+                problems.extend(_last_backup(volume, own_jobs))
+            if not problems:
+                problems.extend(_failed_backup(volume, newest.get(volume["metadata"]["name"])))
+        judge.add(problems or [coverage])
+
+
+def _runs_while_detached(cluster: Cluster) -> bool:
+    for setting in cluster.resource(API_VERSION, "Setting").list():
+        if setting["metadata"]["name"] == WHILE_DETACHED and setting.get("value") == "true":
+            return True
+    return False
 
 
 def _list(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:

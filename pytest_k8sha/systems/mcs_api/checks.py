@@ -169,6 +169,10 @@ def _identity(cluster: Cluster) -> str:
     causes=[Cause("service-export-fails", "broken", "{object} {is|are} not exported correctly")],
 )
 def check_exports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
+    """The check fails if the condition `Valid` or `Ready` of a ServiceExport is False, or
+    `Conflict` is True. An export is inconclusive if it has no condition `Valid`, or if all of its
+    unmet conditions are Unknown. So is a cluster that cannot be read.
+    """
     judge_exports(judge, look(fleet_overview, federation_plan))
 
 
@@ -221,8 +225,12 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
     ],
 )
 def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
-    """The check fails when, for longer than `propagation.within`, a ServiceImport lists a cluster that
-    is down or does not export the service, or omits one that does.
+    """The check fails when, for longer than `propagation.within`, a ServiceImport lists a cluster
+    that is down or does not export the service, or omits one that does.
+
+    It also fails for a valid export that no cluster imports. An import is inconclusive if it lists
+    no cluster, an id that no cluster of the fleet has or that several share, or a cluster whose
+    exports cannot be read.
     """
     judge_imports(judge, fleet_overview, federation_plan)
 
@@ -305,40 +313,53 @@ def _names(survey: FleetServices, plan: Plan) -> Mapping[str, str]:
 def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subject, str]]:
     """Yields the problems of each import, and the exports that no cluster imports."""
     names = _names(survey, plan)
-    exporting: dict[str, set[str]] = {}
-    for member in survey.members.values():
-        for service, export in member.exports.items():
-            conditions = (export.get("status") or {}).get("conditions") or []
-            if any(c["type"] == "Valid" and c["status"] == "True" for c in conditions):
-                exporting.setdefault(service, set()).add(member.id)
+    exporters = _valid_exporters(survey)
 
     imported = {service for member in survey.members.values() for service in member.imports}
-    for service in sorted(set(exporting) - imported):
-        exporters = ", ".join(sorted(exporting[service]))
-        yield (
-            _Subject("ServiceImport", service),
-            f"exists in no cluster, although {exporters} exports it",
-        )
+    for service in sorted(set(exporters) - imported):
+        ids = ", ".join(sorted(exporters[service]))
+        yield _Subject("ServiceImport", service), f"exists in no cluster, although {ids} exports it"
 
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
-            listed = _listed(service_import)
-            unnamed = exporting.get(service, set()) - set(listed)
-            if any(cluster not in names for cluster in listed):
-                # A cluster that does not publish its ClusterSet id may be one of the unknown ids.
-                unnamed = {cluster for cluster in unnamed if names[cluster] != cluster}
-
-            problems = [
-                f"names {c}, which {survey.lost[names[c]]}"
-                for c in listed
-                if names.get(c) in survey.lost
-            ]
-            reachable = [c for c in listed if names.get(c) in survey.members]
-            stale = [c for c in reachable if c not in exporting.get(service, ())]
-            problems += [f"names {c}, which does not export it" for c in stale]
-            problems += [f"does not name {c}, which exports it" for c in sorted(unnamed)]
+            exporting = exporters.get(service, set())
+            problems = _listing_problems(_listed(service_import), exporting, survey, names)
             if problems:
                 yield _Subject("ServiceImport", service, name), "; ".join(problems)
+
+
+def _valid_exporters(survey: FleetServices) -> dict[str, set[str]]:
+    """Returns the ids of the clusters that have a valid export, by service."""
+    exporters: dict[str, set[str]] = {}
+    for member in survey.members.values():
+        for service, export in member.exports.items():
+            conditions = (export.get("status") or {}).get("conditions") or []
+            if any(entry["type"] == "Valid" and entry["status"] == "True" for entry in conditions):
+                exporters.setdefault(service, set()).add(member.id)
+    return exporters
+
+
+def _listing_problems(
+    listed: list[str], exporting: set[str], survey: FleetServices, names: Mapping[str, str]
+) -> list[str]:
+    """Compares the ids that an import lists with those that export it. ``names`` has the name for each id."""
+    problems = []
+    for cluster in listed:
+        if names.get(cluster) in survey.lost:
+            problems.append(f"names {cluster}, which {survey.lost[names[cluster]]}")
+
+    for cluster in listed:
+        if names.get(cluster) in survey.members and cluster not in exporting:
+            problems.append(f"names {cluster}, which does not export it")
+
+    omitted = exporting - set(listed)
+    if any(cluster not in names for cluster in listed):
+        # A cluster that does not publish its ClusterSet id may be one of the unknown ids.
+        omitted = {cluster for cluster in omitted if names[cluster] != cluster}
+    for cluster in sorted(omitted):
+        problems.append(f"does not name {cluster}, which exports it")
+
+    return problems
 
 
 CHECKS = [check_exports, check_imports]

@@ -128,23 +128,25 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
 
 
 def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[str]) -> None:
-    key = service["metadata"]["namespace"], name_of(service)
+    """Judges whether a speaker announces a Service. ``nodes`` are those that report that they do."""
     if nodes:
         judge.passed(service, f"nodes that announce its address: {len(nodes)}")
-    elif any(
-        value_at(endpoint, "conditions.ready") is not False
-        for item in scope.by_name("discovery.k8s.io", "EndpointSlice", key[0]).values()
-        if labels_of(item).get("kubernetes.io/service-name") == key[1]
-        for endpoint in item.get("endpoints") or ()
-    ):
-        judge.failed(
-            service,
-            seen="no speaker announces its address",
-            remedy=_ANNOUNCE_REMEDY,
-            code="not-announced",
-        )
+    elif _has_ready_endpoint(service, scope):
+        seen = "no speaker announces its address"
+        judge.failed(service, seen=seen, remedy=_ANNOUNCE_REMEDY, code="not-announced")
     else:
         judge.skipped(service, "it has no ready endpoint, so MetalLB does not announce its address")
+
+
+def _has_ready_endpoint(service: Object, scope: Scope) -> bool:
+    slices = scope.by_name("discovery.k8s.io", "EndpointSlice", service["metadata"]["namespace"])
+    for endpoint_slice in slices.values():
+        if labels_of(endpoint_slice).get("kubernetes.io/service-name") != name_of(service):
+            continue
+        for endpoint in endpoint_slice.get("endpoints") or ():
+            if value_at(endpoint, "conditions.ready") is not False:  # unset means ready
+                return True
+    return False
 
 
 CHECKS = [check_pools]

@@ -45,38 +45,35 @@ def _contains(pool: Object, address: str) -> bool:
 
 
 def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
-    """Without any advertisement, another program may announce the addresses."""
+    """Yields the mistakes of an IPAddressPool: invalid or overlapping ranges, and no advertisement."""
     at = FieldPath(pool, ("spec", "addresses"))
     ranges = ranges_of(pool)
     yield from range_mistakes(((entry, at / index) for index, entry in enumerate(ranges)), ())
+
     for other in scope.objects(GROUP, "IPAddressPool"):
-        if name_of(other) < name_of(pool) and any(
-            a.overlaps(b) for a in ranges for b in ranges_of(other)
-        ):
+        if name_of(other) >= name_of(pool):  # each pair is reported once
+            continue
+        if any(own.overlaps(foreign) for own in ranges for foreign in ranges_of(other)):
             message = (
                 f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
             )
             yield RANGES.failed("pools-overlap", at, message, "put each address into one pool")
 
     for node in scope.objects("", "Node"):
-        addresses = [
-            a["address"]
-            for a in value_at(node, "status.addresses") or ()
-            if a["type"] == "InternalIP"
-        ]
+        entries = value_at(node, "status.addresses") or ()
+        addresses = [entry["address"] for entry in entries if entry["type"] == "InternalIP"]
         if any(_contains(pool, address) for address in addresses):
             message = f"it contains the address of node {name_of(node)}, so MetalLB rejects the configuration"
             yield RANGES.failed("node-in-pool", at, message, "remove that address from the pool")
 
-    if advertisements(scope) and not any(
-        _selects(advertisement, pool) for advertisement in advertisements(scope)
-    ):
+    # Without any advertisement, another program may announce the addresses.
+    announced = advertisements(scope)
+    if announced and not any(_selects(advertisement, pool) for advertisement in announced):
         message = (
             "no L2Advertisement or BGPAdvertisement selects it, so its addresses are not announced"
         )
-        yield POOL.failed(
-            "not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning"
-        )
+        remedy = "add it to ipAddressPools of an advertisement"
+        yield POOL.failed("not-advertised", at, message, remedy, "warning")
 
 
 @lint_rule(RANGES, POOL, kinds=[(GROUP, "IPAddressPool")])
@@ -96,7 +93,10 @@ def annotation_of(service: Object, name: str) -> str:
 
 @lint_rule(POOL, kinds=[("", "Service")])
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
-    """The manifests may have only some of the pools, so a request that fits none is a warning."""
+    """Yields the mistakes in the pool and the addresses that a Service requests.
+
+    The manifests may have only some of the pools, so a request that fits none is a warning.
+    """
     pools = {name_of(pool): pool for pool in scope.objects(GROUP, "IPAddressPool")}
     annotation = annotation_of(service, "loadBalancerIPs")
     field = value_at(service, "spec.loadBalancerIP") or ""
@@ -104,33 +104,44 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     pool = annotation_of(service, "address-pool")
     if value_at(service, "spec.type") != "LoadBalancer" or "$" in annotation + field + pool:
         return
+
     if annotation and field:
         message = "MetalLB assigns no address to a Service with both spec.loadBalancerIP and the annotation"
         yield POOL.failed("two-requests", at, message, "remove spec.loadBalancerIP")
+
     if value_at(service, "spec.loadBalancerClass") and not (annotation or pool):
         return  # it may belong to another controller
+
     if pools and pool and pool not in pools:
+        message = f"there is no IPAddressPool {pool}"
         remedy = f"create it, or use one of: {', '.join(pools)}"
-        yield POOL.failed(
-            "unknown-pool", at, f"there is no IPAddressPool {pool}", remedy, "warning"
-        )
+        yield POOL.failed("unknown-pool", at, message, remedy, "warning")
 
-    candidates = [pools[pool]] if pool in pools else [*pools.values()]
-    for address in filter(
-        None, (text.strip() for text in (annotation or (field if pools else "")).split(","))
-    ):
-        try:
-            ip_address(address)
-        except ValueError:
-            message = f"{redact_text(address, 'value')!r} is not an IP address"
-            yield POOL.failed("invalid-address", at, message, "write it without a prefix length")
-            continue
+    # Other load balancers read spec.loadBalancerIP too, so it counts only if there are pools.
+    requested = annotation
+    if pools and not annotation:
+        requested = field
 
-        if candidates and not any(_contains(candidate, address) for candidate in candidates):
-            message = f"it requests {address}, which is not in the pool {' or '.join(map(name_of, candidates))}"
-            yield POOL.failed(
-                "address-outside-pools", at, message, "request an address of a pool", "warning"
-            )
+    candidates = [pools[pool]] if pool in pools else list(pools.values())
+    for text in requested.split(","):
+        address = text.strip()
+        if address:
+            yield from _address_mistakes(address, candidates, at)
+
+
+def _address_mistakes(address: str, pools: list[Object], at: FieldPath) -> Iterator[Finding]:
+    try:
+        ip_address(address)
+    except ValueError:
+        message = f"{redact_text(address, 'value')!r} is not an IP address"
+        yield POOL.failed("invalid-address", at, message, "write it without a prefix length")
+        return
+
+    if pools and not any(_contains(pool, address) for pool in pools):
+        names = " or ".join(name_of(pool) for pool in pools)
+        message = f"it requests {address}, which is not in the pool {names}"
+        remedy = "request an address of a pool"
+        yield POOL.failed("address-outside-pools", at, message, remedy, "warning")
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -62,7 +62,7 @@ MINIO = (_TENANTS,)
     ],
 )
 def check_tenants(tenant: Object) -> list[Problem]:
-    """Each pool needs four servers."""
+    """Each pool needs four servers, and the health of the tenant must be `green`."""
     return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)
 
 

@@ -48,37 +48,30 @@ def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
 def _servers(container: Container) -> Iterator[Finding]:
+    """Yields the mistakes in the addresses of the servers that ``minio server`` is given."""
     pod = container.pod
     at = container.location / ("args" if "args" in container.spec else "command")
     arguments = [argument for argument, _ in container.command_line]
     line = " ".join([*arguments, container.constants.get("MINIO_VOLUMES", "")])
-    if (
-        "server" not in " ".join(container.argv).split()
-        or container.may_import("MINIO_VOLUMES")
-        or not pod.replicas
-    ):
+    is_server = "server" in " ".join(container.argv).split()
+    if not is_server or container.may_import("MINIO_VOLUMES") or not pod.replicas:
         return
 
-    variables = [
-        name for name in container.env if name != "MINIO_VOLUMES" or name not in container.constants
-    ]
-    has_addresses = re.search(
-        r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *variables])
-    )
-    if pod.replicas > 1 and not has_addresses:
+    if pod.replicas > 1 and not _may_name_servers(container, line):
         message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
         yield REPLICATION.failed("no-replication", at, message, remedy)
 
-    pattern = _SERVERS.format(name=re.escape(pod.name))
-    addresses = re.findall(pattern, line) if pod.owner["kind"] == "StatefulSet" else []
+    if pod.owner["kind"] != "StatefulSet":
+        return
+    addresses = re.findall(_SERVERS.format(name=re.escape(pod.name)), line)
     if not addresses:
         return
 
     ranges = [(int(low or single), int(high or single)) for low, _, high, single, *_ in addresses]
     first = min(low for low, _ in ranges)
-    start = value_at(pod.owner, "spec.ordinals.start") or 0
     last = max(high for _, high in ranges)
+    start = value_at(pod.owner, "spec.ordinals.start") or 0
     end = start + pod.replicas - 1
     if (first, last) != (start, end):
         message = f"it names the servers {first} to {last}, but the StatefulSet runs the pods {start} to {end}"
@@ -86,23 +79,31 @@ def _servers(container: Container) -> Iterator[Finding]:
         yield MEMBERS.failed("server-count", at, message, remedy)
 
     _, dots, _, _, service_name, namespace, path = addresses[0]
-    if dots == ".." and not container.scripts[0].shell:
+    if dots == ".." and not container.scripts[0].shell:  # a shell may expand two dots
         remedy = f"write {{{first}...{last}}}"
         yield MEMBERS.failed("two-dots", at, "MinIO expands a range only with three dots", remedy)
 
-    if namespace and namespace != pod.namespace != "default":
+    if namespace and namespace != pod.namespace and pod.namespace != "default":
         message = f"its servers are in the namespace {pod.namespace}, but their addresses have {namespace}"
-        yield MEMBERS.failed(
-            "other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning"
-        )
+        remedy = f"write {pod.namespace} in the addresses"
+        yield MEMBERS.failed("other-namespace", at, message, remedy, "warning")
 
-    if container.mount_of(path) is None and not any(
-        mount.path.startswith(path) for mount in container.mounts
-    ):
+    has_mount_below = any(mount.path.startswith(path) for mount in container.mounts)
+    if container.mount_of(path) is None and not has_mount_below:
         message = f"no volume is mounted at its drive {path}"
         yield DATA_DIRECTORY.failed("data-not-on-claim", at, message, f"mount a claim at {path}")
 
     yield from _quorum_probes(container, service_name)
+
+
+def _may_name_servers(container: Container, line: str) -> bool:
+    """Whether the command line has addresses, or a variable or a file may supply them."""
+    variables = list(container.env)
+    if "MINIO_VOLUMES" in container.constants:  # its value is known, and part of the line
+        variables = [name for name in variables if name != "MINIO_VOLUMES"]
+
+    text = " ".join([line, *variables])
+    return bool(re.search(r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", text))
 
 
 def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]:

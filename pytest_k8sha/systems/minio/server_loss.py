@@ -82,7 +82,10 @@ def check_server_loss(
 def lose_servers(
     cluster: Cluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path
 ) -> None:
-    """Runs the trial on each deployment in turn. Requests must succeed again within ``limit`` seconds of each fault."""
+    """Runs the experiment on each deployment in turn.
+
+    Requests must succeed again within ``limit`` seconds of each fault.
+    """
     deployments, errors = discover(cluster, namespaces)
     if not (deployments or errors):
         raise NotEvaluated(
@@ -97,51 +100,49 @@ def lose_servers(
         try:
             if (minio.namespace, minio.layout.servers[0]) not in reported:
                 with ClusterLock(cluster, "minio", 2 * RESTART_TIMEOUT + 9 * limit):
-                    independent = _test(minio, judge.within(minio.namespace), limit, folder)
+                    independent = _run_experiment(
+                        minio, judge.within(minio.namespace), limit, folder
+                    )
                 reported |= {(minio.namespace, pod) for pod in independent}
         except K8shaError as error:
             judge.inconclusive(minio, str(error))
 
 
-def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
-    """Returns the independent servers behind the same Service, which the findings cover too."""
+def _run_experiment(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
+    """Stops servers of one deployment while it is written to, unless that is known to fail.
+
+    Returns the independent servers behind the same Service, which the findings cover too.
+    """
     layout = minio.layout
     route = minio.route()
-    absent = [
-        f"server {name} is not a pod of the namespace"
-        for name in layout.servers
-        if name not in minio.pods
-    ]
-    reasons = [*layout.unhealthy, *absent]
+    reasons = list(layout.unhealthy)
+    for name in layout.servers:
+        if name not in minio.pods:
+            reasons.append(f"server {name} is not a pod of the namespace")
     if reasons:
         raise Inconclusive(f"no server was stopped, because {'; '.join(reasons[:3])}")
 
     survivor = next(server for server in layout.servers if server not in layout.victims())
-    with temporary_bucket(minio, [survivor], route.address if route else "") as bucket:
-        other_pods = [pod for pod in route.pods if pod not in layout.servers] if route else []
+    address = route.address if route else ""
+    with temporary_bucket(minio, [survivor], address) as bucket:
+        behind_service = route.pods if route else ()
+        other_pods = [pod for pod in behind_service if pod not in layout.servers]
         independent = [pod for pod in other_pods if bucket.is_missing_on(pod)]
         problems = dict(_known_problems(minio, independent))
         if problems:
             for code, message in problems.items():
-                judge.failed(
-                    minio,
-                    seen=f"{message}; no server was stopped",
-                    remedy=REMEDIES.quorum,
-                    code=code,
-                )
+                seen = f"{message}; no server was stopped"
+                judge.failed(minio, seen=seen, remedy=REMEDIES.quorum, code=code)
             return independent
 
         if not route:
             reason = f"no Service leads to its API, so all requests went to {survivor}"
             judge.skipped(f"{minio}: Service", reason, about=minio)
 
-        trial = ServerLossTrial(
-            bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES
-        )
-        trial.run(
-            minio.cluster,
-            [(minio.pods[server], minio.container(server)) for server in layout.victims()],
-        )
+        ledger = Ledger.open(folder / f"{bucket.name}.jsonl")
+        experiment = ServerLossTrial(bucket, ledger, judge, limit, REMEDIES)
+        victims = [(minio.pods[server], minio.container(server)) for server in layout.victims()]
+        experiment.run(minio.cluster, victims)
     return []
 
 

@@ -53,22 +53,34 @@ def read(
 ) -> dict[str, Collection]:
     """Returns the collections of the database ``only``, or of all databases, by ``DATABASE.COLLECTION``."""
     listed = session.run({"listDatabases": 1, "nameOnly": True})["databases"]
-    collections = {}
-    for database in [only] if only else sorted({entry["name"] for entry in listed} - INTERNAL):
-        command = {"listCollections": 1, "nameOnly": True, "filter": {"type": "collection"}}
-        cursor = session.run(command | {"cursor": {"batchSize": MAX_RESULTS}}, database)["cursor"]
-        if cursor["id"]:
-            raise Inconclusive(f"the database {database} has more than {MAX_RESULTS} collections")
+    databases = [only] if only else sorted({entry["name"] for entry in listed} - INTERNAL)
 
-        for collection in (entry["name"] for entry in cursor["firstBatch"]):
-            if collection.startswith("system.buckets.") or not collection.startswith("system."):
-                name = f"{database}.{collection}"
-                count = (
-                    0 if name in like else int(session.run({"count": collection}, database)["n"])
-                )
-                width = like[name].width if name in like else sample_width(count)
-                collections[name] = _digest(session, name, width, timeout)
+    collections = {}
+    for database in databases:
+        for collection in _user_collections(session, database):
+            name = f"{database}.{collection}"
+            if name in like:  # digests can be compared only if they sample the same documents
+                width = like[name].width
+            else:
+                count = int(session.run({"count": collection}, database)["n"])
+                width = sample_width(count)
+            collections[name] = _digest(session, name, width, timeout)
     return collections
+
+
+def _user_collections(session: MongoSession, database: str) -> list[str]:
+    command = {"listCollections": 1, "nameOnly": True, "filter": {"type": "collection"}}
+    cursor = session.run(command | {"cursor": {"batchSize": MAX_RESULTS}}, database)["cursor"]
+    if cursor["id"]:
+        raise Inconclusive(f"the database {database} has more than {MAX_RESULTS} collections")
+
+    names = []
+    for entry in cursor["firstBatch"]:
+        name = entry["name"]
+        is_time_series = name.startswith("system.buckets.")
+        if is_time_series or not name.startswith("system."):
+            names.append(name)
+    return names
 
 
 def _digest(session: MongoSession, name: str, width: int, timeout: float) -> Collection:

@@ -33,28 +33,35 @@ def _data_directory(container: Container) -> str | None:
 
 @lint_rule(MEMBERS, images=["mongo"])
 def _key_file(server: Container) -> Iterator[Finding]:
-    """The files of a Secret belong to root, and the entrypoint runs the server as another user."""
-    path = option.value if server_of(server) and (option := setting(server, "keyFile")) else ""
-    mount = server.mount_of(path) if path else None
-    source = (mount.volume.get("secret") or mount.volume.get("configMap")) if mount else None
-    if mount is None or not source or any("mode" in item for item in source.get("items") or []):
+    """Reports a key file from a Secret or ConfigMap that mongod refuses or cannot read."""
+    option = setting(server, "keyFile") if server_of(server) else None
+    if not option or not option.value:
+        return
+
+    path = option.value
+    mount = server.mount_of(path)
+    if not mount:
+        return
+    source = mount.volume.get("secret") or mount.volume.get("configMap")
+    if not source or any("mode" in item for item in source.get("items") or []):
         return
 
     mode = source.get("defaultMode", 0o644)
     context = server.pod.spec.get("securityContext") or {}
-    user = (context | (server.spec.get("securityContext") or {})).get("runAsUser")
+    own_context = server.spec.get("securityContext") or {}
+    user = (context | own_context).get("runAsUser")
     if mode & 0o077:
         problem = f"has the mode {mode:04o}, which mongod refuses as too open"
     elif "fsGroup" in context:
         problem = "is readable by the pod's fsGroup, which mongod refuses as too open"
     elif user or not value_at(server.spec, "command"):
+        # The files of a Secret belong to root, and the entrypoint runs the server as another user.
         problem = "can be read only by root, and mongod runs as another user"
     else:
         return
 
-    yield MEMBERS.failed(
-        "key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY
-    )
+    message = f"the key file {path} {problem}"
+    yield MEMBERS.failed("key-file-mode", mount.location, message, COPY_KEY)
 
 
 @lint_rule(FORBIDDEN, VERSIONS, images=["mongo"])

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from pytest_k8sha.extension import Container, Finding, Image, LintRules, lint_rule
+from pytest_k8sha.extension import Container, FieldPath, Finding, Image, LintRules, lint_rule
 from pytest_k8sha.rules.lint.containers.servers import INIT_SCRIPTS, has_unseen_init_scripts
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
@@ -63,61 +63,80 @@ def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
 
 @lint_rule(REPLICATION, VERSIONS, images=["mysql", "mariadb"])
 def _replicas(server: Container) -> Iterator[Finding]:
+    """Yields the mistakes that keep a replica from being cloned, from logging in, or from resuming."""
     if not server_of(server):
         return
 
     pod = server.pod
     is_mysql_8 = server.repository == "mysql" and server.version >= (8,)
-    for tool in (
-        other for other in pod.containers if is_mysql_8 and OLD_XTRABACKUP.search(other.image)
-    ):
-        message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
-        remedy = "use the XtraBackup of the server's release series, or the clone plugin"
-        yield VERSIONS.failed("old-xtrabackup", tool.location / "image", message, remedy)
+    for tool in pod.containers:
+        if is_mysql_8 and OLD_XTRABACKUP.search(tool.image):
+            message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
+            remedy = "use the XtraBackup of the server's release series, or the clone plugin"
+            yield VERSIONS.failed("old-xtrabackup", tool.location / "image", message, remedy)
 
-    init_files = [file for file in server.files if file.path.startswith(INIT_SCRIPTS)]
-    statements = [  # the text, its location, and whether it runs only at the first start
-        (line, file.location.at_line(n), True)
-        for file in init_files
-        for n, line in enumerate(file.code.split("\n"))
-    ]
-    for script in (script for container in pod.containers for script in container.scripts):
-        tests_file = any({"-f", "-e", "-s"} & {*command.condition} for command in script.commands)
-        for c in script.commands:
-            is_conditional = c.before in {"&&", "||"} or any(
-                keyword != "{" for keyword, _ in c.blocks
-            )
-            statements.append(
-                (" ".join([*c.arguments, c.input]), script.at(c), tests_file and is_conditional)
-            )
-
-    for text, at, is_once in statements:
+    for text, at, runs_once in _statements(server):
         source = re.search(r"(MASTER|SOURCE)_HOST *=", text.upper())
         if not source:
             continue
 
-        is_secure = re.search(
-            r"(?i)PUBLIC.KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text
-        )
-        if is_mysql_8 and not (
-            is_secure or has_unseen_init_scripts(server) or server.unseen_mounts
-        ):
+        if is_mysql_8 and not _may_log_in(server):
             message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
             remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
             yield REPLICATION.failed("no-public-key", at, message, remedy)
 
-        if is_once and len(re.findall(r"(?i)START\s+(?:SLAVE|REPLICA)\b", pod.text)) == 1:
-            # One may copy them.
-            files = [file for container in pod.containers for file in container.files]
-            names = [
-                f"{prefix}skip-{role}-start"
-                for prefix in ("", "loose-")
-                for role in ("slave", "replica")
-            ]
-            skip = setting(server, *names, files=files)
-            if skip and skip.is_on:
-                message = f"{skip.name} stops replication at each restart, and {pod.name} starts it only once"
-                yield REPLICATION.failed("not-resumed", skip.at, message, f"remove {skip.name}")
+        if runs_once:
+            yield from _not_resumed(server)
+
+
+def _statements(server: Container) -> list[tuple[str, FieldPath, bool]]:
+    """Returns each text that may be SQL, its location, and whether it runs only at the first start."""
+    statements = []
+    for file in server.files:
+        if file.path.startswith(INIT_SCRIPTS):
+            for number, line in enumerate(file.code.split("\n")):
+                statements.append((line, file.location.at_line(number), True))
+
+    scripts = [script for container in server.pod.containers for script in container.scripts]
+    for script in scripts:
+        # A script that tests for a file is taken to use it as a marker of the first start.
+        tests_file = any({"-f", "-e", "-s"} & {*command.condition} for command in script.commands)
+        for command in script.commands:
+            is_in_block = any(keyword != "{" for keyword, _ in command.blocks)
+            is_conditional = command.before in {"&&", "||"} or is_in_block
+            text = " ".join([*command.arguments, command.input])
+            statements.append((text, script.at(command), tests_file and is_conditional))
+    return statements
+
+
+def _may_log_in(server: Container) -> bool:
+    """Whether a replica has what caching_sha2_password needs, or may get it from files that were not read."""
+    text = server.pod.text + server.pod.scope.job_text
+    if re.search(r"(?i)PUBLIC.KEY|(MASTER|SOURCE)_SSL|native.password", text):
+        return True
+    return bool(has_unseen_init_scripts(server) or server.unseen_mounts)
+
+
+def _not_resumed(server: Container) -> Iterator[Finding]:
+    """Reports skip-replica-start in a pod that starts replication in only one place."""
+    pod = server.pod
+    if len(re.findall(r"(?i)START\s+(?:SLAVE|REPLICA)\b", pod.text)) != 1:
+        return
+
+    # Another container may copy its files into the server's configuration.
+    files = [file for container in pod.containers for file in container.files]
+    names = (
+        "skip-slave-start",
+        "skip-replica-start",
+        "loose-skip-slave-start",
+        "loose-skip-replica-start",
+    )
+    skip = setting(server, *names, files=files)
+    if skip and skip.is_on:
+        message = (
+            f"{skip.name} stops replication at each restart, and {pod.name} starts it only once"
+        )
+        yield REPLICATION.failed("not-resumed", skip.at, message, f"remove {skip.name}")
 
 
 _SERVER = Server(

@@ -36,31 +36,34 @@ class MysqlSession:
         ]
 
     def _state(self) -> State:
-        """Uses only statements that a Galera member answers outside the primary component."""
+        """Reads the state with only the statements that a Galera member answers outside the primary component."""
         state = State(self._values(_VARIABLES))
         if state.is_galera:
-            state = State({**state.variables, **self._values("SHOW GLOBAL STATUS LIKE 'wsrep%'")})
+            galera_status = self._values("SHOW GLOBAL STATUS LIKE 'wsrep%'")
+            state = State({**state.variables, **galera_status})
         elif state.is_group:
             members = self._rows(
                 "SELECT member_id, member_state FROM performance_schema.replication_group_members"
             )
             state = replace(state, members=members)
 
-        renamed = _is_at_least(state, 8, 0, 22)
-        replica = "REPLICA" if renamed else "SLAVE"
-        show = "ALL SLAVES" if state.is_mariadb else replica
-        channels = self._rows(f"SHOW {show} STATUS")
-        channels = [
-            row
-            for row in channels
-            if not row.get("channel_name", "").startswith("group_replication_")
-        ]
+        has_new_names = _is_at_least(state, 8, 0, 22)
+        if state.is_mariadb:
+            show_channels = "SHOW ALL SLAVES STATUS"
+        elif has_new_names:
+            show_channels = "SHOW REPLICA STATUS"
+        else:
+            show_channels = "SHOW SLAVE STATUS"
+
+        channels = []
+        for row in self._rows(show_channels):
+            if not row.get("channel_name", "").startswith("group_replication_"):
+                channels.append(row)
+
         replicas = []
         if channels and not state.is_read_only:
-            replicas = [
-                row["server_id"]
-                for row in self._rows("SHOW REPLICAS" if renamed else "SHOW SLAVE HOSTS")
-            ]
+            show_replicas = "SHOW REPLICAS" if has_new_names else "SHOW SLAVE HOSTS"
+            replicas = [row["server_id"] for row in self._rows(show_replicas)]
 
         return replace(state, channels=channels, replicas=replicas)
 

@@ -67,34 +67,44 @@ class State:
         return self["read_only"] != "OFF"
 
     def status(self) -> Status:
-        sources = [channel["source_host"].partition(".")[0] for channel in self.channels]
-        identifiers = {
-            self["server_uuid"],
-            self["wsrep_cluster_state_uuid"].strip("0-"),
-            *(member["member_id"] for member in self.members),
-            *(channel.get("source_uuid", "") for channel in self.channels),
-            # MariaDB has no server UUID. Its replicas name the primary's pod, or a Service named like its StatefulSet.
-            *(
-                re.sub(r"-\d+$", "", host)
-                for host in (self["hostname"], *sources)
-                if not host.isdigit()
-            ),
-        }
-        writable = "" if self.is_read_only else self._why_replica()
-        if writable:
-            option = "read_only" if self.is_mariadb else "super_read_only"
-            writable += (
-                f", and read_only is OFF; run SET GLOBAL {option}=ON on it, and add {option}=ON to the configuration "
-                "of the replicas"
-            )
-
+        identifiers = self._identifiers()
+        writable = self._writable_replica_problem()
         primary = not self.is_read_only and not writable and not self._quorum_problem()
-        delayed = not primary and any(
-            channel.get("sql_delay", "0") != "0" for channel in self.channels
-        )
-        ids = frozenset(identifiers - {""})
+        has_delay = any(channel.get("sql_delay", "0") != "0" for channel in self.channels)
         return Status(
-            primary, ids, writable_replica=writable, component=self._component(), delayed=delayed
+            primary,
+            identifiers,
+            writable_replica=writable,
+            component=self._component(),
+            delayed=has_delay and not primary,
+        )
+
+    def _identifiers(self) -> frozenset[str]:
+        """Returns the names that this server shares with the other members of its database."""
+        identifiers = {self["server_uuid"], self["wsrep_cluster_state_uuid"].strip("0-")}
+        identifiers.update(member["member_id"] for member in self.members)
+        identifiers.update(channel.get("source_uuid", "") for channel in self.channels)
+
+        # MariaDB has no server UUID. Its replicas name the primary's pod, or a Service named like its StatefulSet.
+        sources = [channel["source_host"].partition(".")[0] for channel in self.channels]
+        for host in (self["hostname"], *sources):
+            if not host.isdigit():  # digits are the start of an IP address
+                identifiers.add(re.sub(r"-\d+$", "", host))
+
+        return frozenset(identifiers - {""})
+
+    def _writable_replica_problem(self) -> str:
+        """Describes a replica that accepts writes, with the remedy. Empty for any other server."""
+        if self.is_read_only:
+            return ""
+        reason = self._why_replica()
+        if not reason:
+            return ""
+
+        option = "read_only" if self.is_mariadb else "super_read_only"
+        return (
+            f"{reason}, and read_only is OFF; run SET GLOBAL {option}=ON on it, and add {option}=ON to the "
+            "configuration of the replicas"
         )
 
     def _why_replica(self) -> str:
@@ -176,42 +186,47 @@ class State:
 
     def _galera(self) -> Replication:
         options = dict(re.findall(r"([\w.]+) = ([^;]*)", self["wsrep_provider_options"]))
-        unsafe = [
-            n for n in ("pc.ignore_sb", "pc.ignore_quorum") if options.get(n, "").lower() in _TRUE
-        ]
-        names = [
-            name
-            for name in ("pc.ignore_sb", "pc.ignore_quorum", "evs.suspect_timeout")
-            if name in options
-        ]
+        split_brain_options = ("pc.ignore_sb", "pc.ignore_quorum")
+        unsafe = [name for name in split_brain_options if options.get(name, "").lower() in _TRUE]
         size = int(self["wsrep_cluster_size"] or 0)
-        remove = (
-            f", then remove {' and '.join(unsafe)} from wsrep_provider_options" if unsafe else ""
-        )
+
+        settings = [self.settings("wsrep_cluster_size")]
+        for name in (*split_brain_options, "evs.suspect_timeout"):
+            if name in options:
+                settings.append(f"{name}={options[name]}")
+
+        if unsafe:
+            remove = f", then remove {' and '.join(unsafe)} from wsrep_provider_options"
+            prevents: frozenset[str] = frozenset()
+        else:
+            remove = ""
+            prevents = frozenset({"value-vanished"})
+
         return Replication(
             "Galera replication",
-            ", ".join(
-                [
-                    self.settings("wsrep_cluster_size"),
-                    *(f"{name}={options[name]}" for name in names),
-                ]
-            ),
+            ", ".join(settings),
             synchronous=size > 1,
             failover=size >= QUORUM_SIZE or bool(unsafe),
             detection=_seconds(options.get("evs.suspect_timeout", "")),
             outage_remedy="run three members on different nodes, and keep evs.suspect_timeout below the objective",
             loss_remedy=f"run three members on different nodes{remove}, and let only a new cluster bootstrap itself",
-            prevents=frozenset(() if unsafe else {"value-vanished"}),
+            prevents=prevents,
         )
 
     def _group(self) -> Replication:
-        names = ("single_primary_mode", "member_expel_timeout", "consistency")
+        settings = self.settings(
+            "group_replication_single_primary_mode",
+            "group_replication_member_expel_timeout",
+            "group_replication_consistency",
+        )
+        online = [member for member in self.members if member["member_state"] == "ONLINE"]
+        expel_timeout = float(self["group_replication_member_expel_timeout"] or 0)
         return Replication(
             "Group Replication",
-            f"{len(self.members)} members, {self.settings(*(f'group_replication_{name}' for name in names))}",
-            synchronous=sum(member["member_state"] == "ONLINE" for member in self.members) > 1,
+            f"{len(self.members)} members, {settings}",
+            synchronous=len(online) > 1,
             failover=len(self.members) >= QUORUM_SIZE,
-            detection=GROUP_SUSPICION + float(self["group_replication_member_expel_timeout"] or 0),
+            detection=GROUP_SUSPICION + expel_timeout,
             outage_remedy="run three members on different nodes, and keep group_replication_member_expel_timeout at "
             f"least {GROUP_SUSPICION:g} s below the objective",
             loss_remedy="keep group_replication_bootstrap_group=OFF except to create the group, and start every member "
@@ -220,38 +235,48 @@ class State:
         )
 
     def _source(self) -> Replication:
-        semi = "rpl_semi_sync_source_"
-        durability = ("innodb_flush_log_at_trx_commit", "sync_binlog")
-        enabled = self[f"{semi}enabled"] == "ON"
-        waits = self[f"{semi}status"] == "ON"
-        names = (
-            [f"{semi}{name}" for name in ("enabled", "status", "timeout", "wait_point")]
-            if enabled
-            else []
-        )
-        mode = "semi-synchronous replication" if waits else "asynchronous replication"
+        """Describes the replication from this server to its replicas through the binary log."""
+        waits = self["rpl_semi_sync_source_status"] == "ON"
         if waits:
-            mode += f" that turns asynchronous after {int(self[f'{semi}timeout']) / 1000:g} s"
+            timeout = int(self["rpl_semi_sync_source_timeout"]) / 1000
+            mode = f"semi-synchronous replication that turns asynchronous after {timeout:g} s"
+        else:
+            mode = "asynchronous replication"
 
-        old = (
-            self.is_mariadb
-            or self["version"].startswith("5.")
-            or "master" in self._names.get(f"{semi}enabled", "")
-        )
-        source, replica = ("master", "slave") if old else ("source", "replica")
-        remedies = [_DURABLE] if any(self[name] != "1" for name in durability) else []
-        remedies.append(
-            f"to survive a failover, run two replicas with rpl_semi_sync_{replica}_enabled=ON"
-            f"{'' if self.is_mariadb else ' (a plugin)'}, restart their replication, and then set "
-            f"rpl_semi_sync_{source}_enabled=ON, rpl_semi_sync_{source}_wait_point=AFTER_SYNC and a "
-            f"rpl_semi_sync_{source}_timeout that is longer than any partition"
-        )
+        semi_sync = []
+        if self["rpl_semi_sync_source_enabled"] == "ON":
+            suffixes = ("enabled", "status", "timeout", "wait_point")
+            semi_sync = [f"rpl_semi_sync_source_{suffix}" for suffix in suffixes]
+
+        durability = ("innodb_flush_log_at_trx_commit", "sync_binlog")
+        remedies = []
+        if any(self[name] != "1" for name in durability):
+            remedies.append(_DURABLE)
+        remedies.append(self._semi_sync_remedy())
+
         return Replication(
             mode,
-            self.settings(*names, *durability),
+            self.settings(*semi_sync, *durability),
             synchronous=waits,
             outage_remedy="use Group Replication or Galera with three members, or an operator that promotes a replica",
             loss_remedy="; ".join(remedies),
+        )
+
+    def _semi_sync_remedy(self) -> str:
+        """Returns how to turn on semi-synchronous replication, in the names that this server knows."""
+        has_old_names = (
+            self.is_mariadb
+            or self["version"].startswith("5.")
+            or "master" in self._names.get("rpl_semi_sync_source_enabled", "")
+        )
+        source = "master" if has_old_names else "source"
+        replica = "slave" if has_old_names else "replica"
+        plugin = "" if self.is_mariadb else " (a plugin)"
+        return (
+            f"to survive a failover, run two replicas with rpl_semi_sync_{replica}_enabled=ON"
+            f"{plugin}, restart their replication, and then set "
+            f"rpl_semi_sync_{source}_enabled=ON, rpl_semi_sync_{source}_wait_point=AFTER_SYNC and a "
+            f"rpl_semi_sync_{source}_timeout that is longer than any partition"
         )
 
 

@@ -52,10 +52,9 @@ def _unconfigured_pods(scope: Scope) -> list[Pod]:
 
 @lint_rule(CLOSED_PORT, kinds=[("", "Service")])
 def _service(service: Object, scope: Scope) -> Iterator[Finding]:
-    """``containerPort`` does not change the port on which a program listens."""
-    targets = {
-        port.get("targetPort", port["port"]) for port in value_at(service, "spec.ports") or []
-    }
+    """Reports a Service that targets another port than 80 of an nginx with the default configuration."""
+    service_ports = value_at(service, "spec.ports") or []
+    targets = {port.get("targetPort", port["port"]) for port in service_ports}
     if not targets or 80 in targets or value_at(service, "spec.clusterIP") == "None":
         return
     if not any(pod.is_selected_by(service) for pod in _unconfigured_pods(scope)):
@@ -63,14 +62,17 @@ def _service(service: Object, scope: Scope) -> Iterator[Finding]:
 
     namespace = service["metadata"]["namespace"]
     pods = [pod for pod in scope.pods if pod.namespace == namespace and pod.is_selected_by(service)]
-    if pods and all(map(_has_default_configuration, pods)):
-        numbers = {
-            port.get("name"): port["containerPort"]
-            for port in pods[0].containers[0].spec.get("ports") or []
-        }
-        if 80 not in (ports := {numbers.get(target, target) for target in targets}):
-            message = f"it targets port {', '.join(sorted(map(str, ports)))}, but the nginx image listens only on 80"
-            yield CLOSED_PORT.failed("closed-port", FieldPath(service, ("spec", "ports")), message)
+    if not pods or not all(_has_default_configuration(pod) for pod in pods):
+        return
+
+    # containerPort only gives a port a name. It does not change the port on which a program listens.
+    declared = pods[0].containers[0].spec.get("ports") or []
+    numbers = {port.get("name"): port["containerPort"] for port in declared}
+    ports = {numbers.get(target, target) for target in targets}
+    if 80 not in ports:
+        listed = ", ".join(sorted(str(port) for port in ports))
+        message = f"it targets port {listed}, but the nginx image listens only on 80"
+        yield CLOSED_PORT.failed("closed-port", FieldPath(service, ("spec", "ports")), message)
 
 
 @cache

@@ -106,7 +106,9 @@ _STATUS_RULES = {
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
-    """The check reports the linter's errors and warnings for the engine's objects on the hub."""
+    """The check reports the linter's errors and warnings for the Placements, bindings and works on
+    the hub.
+    """
     judge_objects(judge, cluster, RULES, "Placement or work")
 
 

@@ -68,15 +68,15 @@ def binding(obj: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(REJECTED, kinds=[(WORK, "ManifestWork"), (WORK, "ManifestWorkReplicaSet")])
 def work(obj: Object, _: Scope) -> Iterator[Finding]:
+    """Yields the mistakes of a ManifestWork, or of the template of one."""
     path = ("spec",) if obj["kind"] == "ManifestWork" else ("spec", "manifestWorkTemplate")
     spec = value_at(obj, ".".join(path)) or {}
     at = FieldPath(obj, path)
+
     manifests = value_at(spec, "workload.manifests") or []
-    keys = [tuple(value_at(manifest, field) or "" for field in _IDENTITY) for manifest in manifests]
-    is_named = all(
-        value_at(m, "metadata.name") and not value_at(m, "metadata.generateName") for m in manifests
-    )
-    if not keys or not is_named or len(set(keys)) < len(keys):
+    identities = [_identity_of(manifest) for manifest in manifests]
+    are_named = all(_has_fixed_name(manifest) for manifest in manifests)
+    if not identities or not are_named or len(set(identities)) < len(identities):
         message = (
             "the webhook rejects it: it has no manifests, a duplicate, or one without a fixed name"
         )
@@ -86,20 +86,31 @@ def work(obj: Object, _: Scope) -> Iterator[Finding]:
 
     for index, config in enumerate(spec.get("manifestConfigs") or []):
         target = config["resourceIdentifier"]
-        if not any(
-            version.rpartition("/")[0] == (target.get("group") or "")
-            and fnmatchcase(name, target["name"])
-            and (
-                not namespace
-                or kind in CLUSTER_SCOPED
-                or fnmatchcase(namespace, target.get("namespace") or "")
-            )
-            for version, kind, namespace, name in keys
-        ):
+        if not any(_identifies(target, identity) for identity in identities):
             message = f"no manifest matches the resourceIdentifier {target['name']}, so its settings have no effect"
             code = f"config-unmatched:{target['name']}"
             remedy = "write the group, namespace and name of a manifest"
             yield REJECTED.failed(code, at / "manifestConfigs" / index, message, remedy, "warning")
+
+
+def _identity_of(manifest: Object) -> tuple[str, ...]:
+    return tuple(value_at(manifest, field) or "" for field in _IDENTITY)
+
+
+def _has_fixed_name(manifest: Object) -> bool:
+    has_name = bool(value_at(manifest, "metadata.name"))
+    return has_name and not value_at(manifest, "metadata.generateName")
+
+
+def _identifies(target: Object, identity: tuple[str, ...]) -> bool:
+    """Whether a resourceIdentifier, which may have wildcards, matches a manifest."""
+    api_version, kind, namespace, name = identity
+    group = api_version.rpartition("/")[0]
+    if group != (target.get("group") or "") or not fnmatchcase(name, target["name"]):
+        return False
+    if not namespace or kind in CLUSTER_SCOPED:
+        return True
+    return fnmatchcase(namespace, target.get("namespace") or "")
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -13,7 +13,7 @@ from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
+    from pytest_k8sha.extension import Cluster, Container, Finding, Judge, Object
 
 
 @check(
@@ -30,10 +30,9 @@ if TYPE_CHECKING:
     reads=["validatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_webhook(judge: Judge, cluster: Cluster) -> None:
-    """Polaris has no API of its own, and is recognized by the name of its webhook.
-
-    TEN-PLR-001 and `k8sha lint` read the flags of the Polaris webhook, its ConfigMap and its
-    registration. They report:
+    """Polaris has no API of its own, so the check lists the cluster's webhooks to find
+    `polaris.fairwinds.com`. Like `k8sha lint`, it reads the flags of that webhook, its ConfigMap
+    and its registration, and reports:
 
     - the annotation `polaris.fairwinds.com/exempt`, unless a flag disallows it. TEN-POL-006 also
       tries it with dry runs.
@@ -42,47 +41,43 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
     - workload kinds that the webhook does not see, because it skips their pods.
     - misspelt checks and severities, and settings that only work as flags.
 
-    Polaris has no API of its own, so the check lists the cluster's webhooks to find
-    `polaris.fairwinds.com`.
+    It is inconclusive if no Deployment in the namespace of the webhook's Service runs the webhook,
+    or if its configuration file is not in a ConfigMap.
     """
-    registered = [
-        (configuration, webhook)
-        for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration")
-        for webhook in configuration.get("webhooks") or []
-        if webhook["name"] == WEBHOOK
-    ]
+    registered = []
+    for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
+        for webhook in configuration.get("webhooks") or []:
+            if webhook["name"] == WEBHOOK:
+                registered.append((configuration, webhook))
     if not registered:
         raise SystemAbsent(f"there is no webhook {WEBHOOK}")
 
     for configuration, webhook in registered:
-        namespace = value_at(webhook, "clientConfig.service.namespace")
-        objects = {
-            (api_version.rpartition("/")[0], kind): cluster.resource(api_version, kind).list(
-                namespace
-            )
-            for api_version, kind in (
-                (("apps/v1", "Deployment"), ("v1", "ConfigMap")) if namespace else ()
-            )
-        }
-        scope = Scope(lambda group, kind, listed=objects: listed.get((group, kind), []))  # type: ignore[misc]
+        scope = _installation(cluster, value_at(webhook, "clientConfig.service.namespace"))
         _report(judge, configuration, lint_rules.registration_mistakes(configuration, scope))
-        containers = [
-            c
-            for obj in scope.objects("apps", "Deployment")
-            for c in lint_rules.webhooks_of(obj, scope)
-        ]
+
+        containers: list[Container] = []
+        for deployment in scope.objects("apps", "Deployment"):
+            containers.extend(lint_rules.webhooks_of(deployment, scope))
         if not containers:
+            subject = ObjectRef.for_name(WEBHOOK, "webhook")
             reason = "no Deployment in the namespace of its Service runs polaris webhook"
-            judge.inconclusive(
-                ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration]
-            )
+            judge.inconclusive(subject, reason, related=[configuration])
 
         for container in containers:
             _report(judge, container.pod.owner, lint_rules.container_mistakes(container))
             if lint_rules.config_path(container) and not lint_rules.config_file(container):
-                judge.inconclusive(
-                    container.pod.owner, "its configuration is not in a ConfigMap, and was not read"
-                )
+                reason = "its configuration is not in a ConfigMap, and was not read"
+                judge.inconclusive(container.pod.owner, reason)
+
+
+def _installation(cluster: Cluster, namespace: str | None) -> Scope:
+    """Returns the Deployments and ConfigMaps of the webhook's namespace. One that is called by URL has none."""
+    objects = {}
+    if namespace:
+        objects["apps", "Deployment"] = cluster.resource("apps/v1", "Deployment").list(namespace)
+        objects["", "ConfigMap"] = cluster.resource("v1", "ConfigMap").list(namespace)
+    return Scope(lambda group, kind: objects.get((group, kind), []))
 
 
 def _report(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:

@@ -46,14 +46,16 @@ def webhooks_of(deployment: Object, scope: Scope) -> list[Container]:
     spec = deployment["spec"]["template"]["spec"]
     if not any("polaris" in container.get("image", "") for container in spec["containers"]):
         return []
-    containers = (
-        container for pod in scope.pods if pod.owner is deployment for container in pod.containers
-    )
-    return [
-        c
-        for c in containers
-        if c.repository.rpartition("/")[2] == "polaris" and "webhook" in c.argv
-    ]
+
+    webhooks = []
+    for pod in scope.pods:
+        if pod.owner is not deployment:
+            continue
+        for container in pod.containers:
+            image = container.repository.rpartition("/")[2]
+            if image == "polaris" and "webhook" in container.argv:
+                webhooks.append(container)
+    return webhooks
 
 
 def _flag(container: Container, *names: str) -> str | None:

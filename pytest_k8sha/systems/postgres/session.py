@@ -78,18 +78,23 @@ class PostgresSession:
     def replication(self) -> Replication:
         [(commit, names, standbys)] = self._sql(_REPLICATION)
         waits = commit in _WAITS_FOR_REPLICA and bool(names)
+        is_synchronous = waits and int(standbys) > 0
+        mode = "synchronous replication" if waits else "asynchronous replication"
         setting = f"synchronous_commit = {commit}, synchronous_standby_names = '{names}'"
-        if waits and not int(standbys):
-            setting += ", and no synchronous standby is connected"
+        if waits and not is_synchronous:
+            setting = f"{setting}, and no synchronous standby is connected"
 
+        loss_remedy = "set synchronous_commit to on" if names and not waits else ""
+        # A commit that still waits for a replica becomes visible when the server restarts, and may then be lost.
+        prevents = {"own-write-missing"} if is_synchronous else set()
         replication = Replication(
-            "synchronous replication" if waits else "asynchronous replication",
+            mode,
             setting,
-            synchronous=waits and int(standbys) > 0,
-            loss_remedy="set synchronous_commit to on" if names and not waits else "",
-            # A commit that still waits for a replica becomes visible when the server restarts, and may then be lost.
-            prevents=frozenset({"own-write-missing"} if waits and int(standbys) else ()),
+            synchronous=is_synchronous,
+            loss_remedy=loss_remedy,
+            prevents=frozenset(prevents),
         )
+
         with suppress(SqlRefused):  # only a superuser may read the file
             for config in self._sql(_PATRONI):
                 return with_patroni(replication, config)
@@ -161,28 +166,36 @@ class PostgresSession:
 def with_patroni(replication: Replication, config: Sequence[str]) -> Replication:
     """Adds what a row of `_PATRONI` says. Patroni replaces a primary whose lock has expired after ``ttl`` seconds."""
     ttl, loop_wait, retry_timeout = map(float, config[:3])
-    mode, pause = (value.lower() if value.lower() not in _FALSE else "" for value in config[3:])
-    setting = f"{replication.setting}; Patroni: synchronous_mode = {mode or 'false'}, ttl = {ttl:g}"
-    if pause:
-        remedy = "end Patroni's maintenance mode with `patronictl resume`"
-        return replace(
-            replication, setting=f"{setting}, pause = true", failover=False, outage_remedy=remedy
-        )
+    mode, pause = (value.lower() for value in config[3:])
+    if mode in _FALSE:
+        mode = ""
 
-    remedies = [] if mode else ["set synchronous_mode to true with `patronictl edit-config`"]
+    settings = [f"{replication.setting}; Patroni: synchronous_mode = {mode or 'false'}"]
+    settings.append(f"ttl = {ttl:g}")
+    if pause and pause not in _FALSE:
+        setting = ", ".join([*settings, "pause = true"])
+        remedy = "end Patroni's maintenance mode with `patronictl resume`"
+        return replace(replication, setting=setting, failover=False, outage_remedy=remedy)
+
+    remedies = []
+    if not mode:
+        remedies.append("set synchronous_mode to true with `patronictl edit-config`")
+
     required = loop_wait + 2 * retry_timeout
     if required > ttl:
-        setting += f", retry_timeout = {retry_timeout:g}"
+        settings.append(f"retry_timeout = {retry_timeout:g}")
         remedies.append(
             f"raise ttl to {required:g}, so that a primary steps down before its lock expires"
         )
+    if replication.loss_remedy:
+        remedies.append(replication.loss_remedy)
 
     return replace(
         replication,
-        setting=setting,
+        setting=", ".join(settings),
         failover=True,
         detection=ttl,
         outage_remedy="run three members, and lower ttl and wal_sender_timeout with `patronictl edit-config`; ttl must "
         "stay at least loop_wait + 2 * retry_timeout",
-        loss_remedy="; ".join(filter(None, [*remedies, replication.loss_remedy])),
+        loss_remedy="; ".join(remedies),
     )

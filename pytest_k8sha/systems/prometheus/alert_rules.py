@@ -139,47 +139,59 @@ def _selects(selector: ast.VectorSelector, label: str, *values: str) -> bool:
 def _threshold(
     operand: ast.Expr, condition: str, context: RuleContext, at: FieldPath
 ) -> Iterator[Finding]:
+    """Yields the mistakes of an alert that compares ``operand`` with a number, as in the ``condition`` "> 1"."""
     if isinstance(operand, ast.VectorSelector):
-        name = promql.metric_name(operand)
-        metric = exporters.describe(name)
-        job = next((m for m in promql.matchers(operand) if m[0] == "job"), None)
-        if metric and metric.is_counter and condition.startswith(">"):
-            message = f"the counter {name} only grows, so the alert does not resolve when the problem ends"
-            yield ALWAYS.failed(
-                "counter-threshold", at, message, "compare increase(…[15m]) instead"
-            )
-        elif (
-            name == "up"
-            and condition in {"== 0", "< 1", "!= 1"}
-            and job
-            and context.may_vanish_unnoticed(*job[1:])
-        ):
-            message = "up has no series for a target that service discovery no longer lists, so the alert stays silent"
-            remedy = f'add an alert on absent(up{{job{job[1]}"{job[2]}"}}), one for each cluster'
-            # A rule file is often linted without its prometheus.yml, in which the job may have static targets.
-            yield UNRELIABLE.failed(
-                "up-without-absent", at, message, remedy, None if at.path[0] == "spec" else "note"
-            )
-    elif (
-        isinstance(operand, ast.AggregateExpr)
-        and str(operand.op) == "count"
-        and condition in {"> 1", "!= 1", ">= 2"}
-    ):
-        inner = promql.unwrap(operand.expr)
-        if isinstance(inner, ast.AggregateExpr) and operand.modifier is None and inner.modifier:
-            labels = inner.modifier.labels if inner.modifier.type == ast.AggModifierType.By else []
-            members = [x for x in labels if x in _MEMBERS]
-            versions = [x for x in labels if x not in _MEMBERS]
-            is_plain = isinstance(promql.unwrap(inner.expr), ast.VectorSelector)
-            if (
-                members
-                and is_plain
-                and any(term in x for x in versions for term in ("hash", "version", "revision"))
-            ):
-                message = (
-                    f"it counts one series for each {members[0]}, so it fires with two of them, even if their "
-                    f"{', '.join(versions)} is the same"
-                )
-                yield ALWAYS.failed(
-                    "counts-members", at, message, f"group by ({', '.join(versions)}) only"
-                )
+        yield from _selector_threshold(operand, condition, context, at)
+    elif isinstance(operand, ast.AggregateExpr) and condition in {"> 1", "!= 1", ">= 2"}:
+        yield from _counts_members(operand, at)
+
+
+def _selector_threshold(
+    selector: ast.VectorSelector, condition: str, context: RuleContext, at: FieldPath
+) -> Iterator[Finding]:
+    name = promql.metric_name(selector)
+    metric = exporters.describe(name)
+    if metric and metric.is_counter and condition.startswith(">"):
+        message = (
+            f"the counter {name} only grows, so the alert does not resolve when the problem ends"
+        )
+        yield ALWAYS.failed("counter-threshold", at, message, "compare increase(…[15m]) instead")
+        return
+
+    jobs = [matcher for matcher in promql.matchers(selector) if matcher[0] == "job"]
+    if name != "up" or condition not in {"== 0", "< 1", "!= 1"} or not jobs:
+        return
+
+    _, operator, job = jobs[0]
+    if context.may_vanish_unnoticed(operator, job):
+        message = "up has no series for a target that service discovery no longer lists, so the alert stays silent"
+        remedy = f'add an alert on absent(up{{job{operator}"{job}"}}), one for each cluster'
+        # A rule file is often linted without its prometheus.yml, in which the job may have static targets.
+        is_rule_file = at.path[0] != "spec"
+        yield UNRELIABLE.failed(
+            "up-without-absent", at, message, remedy, "note" if is_rule_file else None
+        )
+
+
+def _counts_members(outer: ast.AggregateExpr, at: FieldPath) -> Iterator[Finding]:
+    """Reports ``count(count by (pod, version) (…))``, which is meant to count versions and counts pods."""
+    if str(outer.op) != "count" or outer.modifier is not None:
+        return
+
+    inner = promql.unwrap(outer.expr)
+    if not isinstance(inner, ast.AggregateExpr) or not inner.modifier:
+        return
+    if inner.modifier.type != ast.AggModifierType.By:
+        return
+    if not isinstance(promql.unwrap(inner.expr), ast.VectorSelector):
+        return
+
+    members = [label for label in inner.modifier.labels if label in _MEMBERS]
+    versions = [label for label in inner.modifier.labels if label not in _MEMBERS]
+    if members and any(re.search("hash|version|revision", label) for label in versions):
+        listed = ", ".join(versions)
+        message = (
+            f"it counts one series for each {members[0]}, so it fires with two of them, even if their "
+            f"{listed} is the same"
+        )
+        yield ALWAYS.failed("counts-members", at, message, f"group by ({listed}) only")

@@ -60,12 +60,12 @@ def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Obj
 
 def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
     """Returns the errors, and the warnings that are certain when all objects of the cluster are known."""
-    return [
-        Problem(mistake.seen, mistake.code, remedy=mistake.remedy)
-        for mistake in mistakes
-        if severity_of(mistake) == ("warning" if mistake.rule is UNUSED else "error")
-        or mistake.code == "histogram-without-le"
-    ]
+    problems = []
+    for mistake in mistakes:
+        certain_severity = "warning" if mistake.rule is UNUSED else "error"
+        if severity_of(mistake) == certain_severity or mistake.code == "histogram-without-le":
+            problems.append(Problem(mistake.seen, mistake.code, remedy=mistake.remedy))
+    return problems
 
 
 def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> None:
@@ -91,7 +91,10 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> No
     ],
 )
 def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    """The check reports the errors that the linter's Prometheus rules find in PrometheusRules."""
+    """The check reports the errors that the linter's Prometheus rules find in PrometheusRules, and
+    a histogram quantile without the label `le`. An expression that the linter cannot analyze is
+    listed as skipped.
+    """
     from pytest_k8sha.systems.prometheus import operator_rules  # loads the PromQL parser
 
     scope = _scope(cluster)
@@ -117,8 +120,11 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     ],
 )
 def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    """The check fails if no server selects a rule or monitor, or a monitor has no target or names the
-    wrong port.
+    """The check fails if no server selects a rule or monitor, or a monitor has no target or names
+    the wrong port.
+
+    A PodMonitor that selects no pod is skipped, because its workload may be scaled to zero. So is
+    an object on a cluster without a Prometheus object, because another program may read it.
     """
     from pytest_k8sha.systems.prometheus import operator_rules
 
@@ -189,8 +195,11 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     ],
 )
 def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    """The check fails if a Prometheus or ThanosRuler is not available or not reconciled, or has alerts
-    but no Alertmanager.
+    """The check fails if a Prometheus or ThanosRuler is not available or not reconciled, or has
+    alerts but no Alertmanager.
+
+    A server that is scaled to zero is skipped. One that is paused, and has no other problem, is
+    inconclusive.
     """
     from pytest_k8sha.systems.prometheus import operator_rules
 

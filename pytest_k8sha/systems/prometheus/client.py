@@ -169,20 +169,26 @@ def _samples(data: Any) -> list[MetricSample]:
 
 
 def _rules(data: Any) -> list[LoadedRule]:
-    return [
-        LoadedRule(
-            group["name"],
-            rule["name"],
-            rule["query"],
-            is_alert=rule["type"] == "alerting",
-            is_evaluated=rule["health"] != "unknown",
-            error=redact_text(rule.get("lastError") or "unknown error")[:300]
-            if rule["health"] == "err"
-            else "",
-            firing=[
-                alert["labels"] for alert in rule.get("alerts") or [] if alert["state"] == "firing"
-            ],
-        )
-        for group in data["groups"] or []
-        for rule in group["rules"] or []
-    ]
+    """Returns the rules in a reply of the rules API."""
+    rules = []
+    for group in data["groups"] or []:
+        for rule in group["rules"] or []:
+            rules.append(_loaded_rule(group["name"], rule))
+    return rules
+
+
+def _loaded_rule(group: str, rule: Any) -> LoadedRule:
+    error = ""
+    if rule["health"] == "err":
+        error = redact_text(rule.get("lastError") or "unknown error")[:300]
+
+    alerts = rule.get("alerts") or []
+    return LoadedRule(
+        group,
+        rule["name"],
+        rule["query"],
+        is_alert=rule["type"] == "alerting",
+        is_evaluated=rule["health"] != "unknown",
+        error=error,
+        firing=[alert["labels"] for alert in alerts if alert["state"] == "firing"],
+    )

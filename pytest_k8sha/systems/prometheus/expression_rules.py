@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING
@@ -33,7 +33,10 @@ _SAME_RANGE = frozenset(
         "label_join",
         "sort",
         "sort_desc",
-        *(f"{x}_over_time" for x in ("min", "max", "avg", "last")),
+        "min_over_time",
+        "max_over_time",
+        "avg_over_time",
+        "last_over_time",
     }
 )
 _PER_CGROUP = frozenset(
@@ -228,84 +231,88 @@ class Analysis:
 
     def _match(self, node: ast.BinaryExpr, left: Series, right: Series) -> Series:
         """Checks the matching of two vectors, and returns the labels of the result."""
+        operator = str(node.op)
         modifier = node.modifier
-        labels = modifier.matching.labels if modifier and modifier.matching else []
-        is_on = bool(
-            modifier
-            and modifier.matching
-            and modifier.matching.type == ast.LabelModifierType.Include
-        )
+        matching = modifier.matching if modifier else None
+        # These are the labels of on (…) or of ignoring (…).
+        labels = matching.labels if matching else []
+        is_on = matching is not None and matching.type == ast.LabelModifierType.Include
 
         def is_compared(label: str) -> bool:
             return (label in labels) == is_on
 
         on_labels = frozenset(labels if is_on else ()) - {"__name__"}
         self._check_partners(
-            str(node.op), left.expecting(on_labels), right.expecting(on_labels), is_compared
+            operator, left.expecting(on_labels), right.expecting(on_labels), is_compared
         )
+
         is_one_to_many = modifier and modifier.card == ast.VectorMatchCardinality.OneToMany
         many_side, one_side = (right, left) if is_one_to_many else (left, right)
-        if modifier and modifier.group_labels is not None and str(node.op) not in {"and", "unless"}:
-            result = many_side.setting(modifier.group_labels).dropping(
-                filter(one_side.lacks, modifier.group_labels)
-            )
+        is_set_operator = operator in {"and", "unless"}
+        if modifier and modifier.group_labels is not None and not is_set_operator:
+            absent = [label for label in modifier.group_labels if one_side.lacks(label)]
+            result = many_side.setting(modifier.group_labels).dropping(absent)
+        elif is_on:
+            result = many_side.keeping(labels)
         else:
-            result = many_side.keeping(labels) if is_on else many_side.dropping(labels)
+            result = many_side.dropping(labels)
 
-        extra = (
-            []
-            if "uid" in labels
-            else sorted(label for label in one_side.varying if not is_compared(label))
-        )
-        if extra and str(node.op) not in {"and", "unless"}:
-            message = f"the rule fails as soon as two series on one side of {node.op} differ only in {', '.join(extra)}"
-            remedy = f"aggregate that side, as in min without ({', '.join(extra)}) (…), or match on these labels too"
+        uncompared = sorted(label for label in one_side.varying if not is_compared(label))
+        if uncompared and "uid" not in labels and not is_set_operator:
+            listed = ", ".join(uncompared)
+            message = f"the rule fails as soon as two series on one side of {operator} differ only in {listed}"
+            remedy = f"aggregate that side, as in min without ({listed}) (…), or match on these labels too"
             self.mistakes.append(UNRELIABLE.failed("duplicate-series", self.at, message, remedy))
 
-        return replace(
-            result, is_conditional=left.is_conditional or right.is_conditional, is_never_empty=False
-        )
+        is_conditional = left.is_conditional or right.is_conditional
+        return replace(result, is_conditional=is_conditional, is_never_empty=False)
 
     def _check_partners(
         self, operator: str, left: Series, right: Series, is_compared: Callable[[str], bool]
     ) -> None:
-        if any(
-            finding.code == "vectors-never-match" and finding.severity == "error"
-            for finding in self.mistakes
-        ):
-            return  # the outer operators of an empty result would only repeat it
+        """Reports two vectors whose series differ in a label on which they are matched."""
+        for finding in self.mistakes:
+            if finding.code == "vectors-never-match" and finding.severity == "error":
+                return  # the outer operators of an empty result would only repeat it
 
-        sides = (("left", left, right), ("right", right, left))
-        certain = [
-            (label, f'{label} is "{value}" on the left and "{right.fixed[label]}" on the right')
-            for label, value in left.fixed.items()
-            if value and right.fixed.get(label, "") not in {"", value}
-        ]
-        certain += [
-            (label, f"only the {side} side has the label {label}")
-            for side, series, other in sides
-            for label in series.fixed
-            if other.lacks(label)
-        ]
-        likely = [
-            (label, f"only the {side} side has the label {label}, unless relabeling changes that")
-            for side, series, other in sides
-            for label in sorted({*series.likely, *series.fixed})
-            if other.lacks(label) or label in other.unlikely
-        ]
-        for reasons, is_certain in ((certain, True), (likely, False)):
-            reason = next((reason for label, reason in reasons if is_compared(label)), "")
-            if reason:
-                differing = ", ".join(
-                    sorted({label for label, _ in [*certain, *likely] if is_compared(label)})
+        certain = [pair for pair in _certain_differences(left, right) if is_compared(pair[0])]
+        likely = [pair for pair in _likely_differences(left, right) if is_compared(pair[0])]
+        differences = [*certain, *likely]
+        if not differences:
+            return
+
+        _, reason = differences[0]
+        labels = ", ".join(sorted({label for label, _ in differences}))
+        message = f"no series on the left of {operator} matches one on the right: {reason}"
+        remedy = f"leave {labels} out of the matching: name the shared labels in on (…), or use ignoring (…)"
+        severity = NEVER.severity if certain else "warning"
+        self.mistakes.append(
+            NEVER.failed("vectors-never-match", self.at, message, remedy, severity)
+        )
+
+
+def _certain_differences(left: Series, right: Series) -> Iterator[tuple[str, str]]:
+    """Yields each label in which the two sides differ for certain, with the reason."""
+    for label, value in left.fixed.items():
+        other_value = right.fixed.get(label, "")
+        if value and other_value and value != other_value:
+            yield label, f'{label} is "{value}" on the left and "{other_value}" on the right'
+
+    for side, series, other in (("left", left, right), ("right", right, left)):
+        for label in series.fixed:
+            if other.lacks(label):
+                yield label, f"only the {side} side has the label {label}"
+
+
+def _likely_differences(left: Series, right: Series) -> Iterator[tuple[str, str]]:
+    """Yields each label that only one side has by default, with the reason."""
+    for side, series, other in (("left", left, right), ("right", right, left)):
+        for label in sorted({*series.likely, *series.fixed}):
+            if other.lacks(label) or label in other.unlikely:
+                reason = (
+                    f"only the {side} side has the label {label}, unless relabeling changes that"
                 )
-                message = f"no series on the left of {operator} matches one on the right: {reason}"
-                remedy = f"leave {differing} out of the matching: name the shared labels in on (…), or use ignoring (…)"
-                severity = NEVER.severity if is_certain else "warning"
-                self.mistakes.append(
-                    NEVER.failed("vectors-never-match", self.at, message, remedy, severity)
-                )
-                return
+                yield label, reason
 
 
 def _state_labels(node: ast.Expr) -> set[str]:

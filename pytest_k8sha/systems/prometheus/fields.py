@@ -32,10 +32,12 @@ _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
 def types_by_part() -> dict[str, dict[str, str]]:
     """The type of each field, by the name of the part that has it."""
     parts = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-    return {
-        part: {n: kind for kind, names in types.items() for n in names.split()}
-        for part, types in parts.items()
-    }
+    result: dict[str, dict[str, str]] = {}
+    for part, names_by_type in parts.items():
+        result[part] = {}
+        for field_type, names in names_by_type.items():
+            result[part].update(dict.fromkeys(names.split(), field_type))
+    return result
 
 
 def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
@@ -47,27 +49,29 @@ def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
 
 
 def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Finding]:
-    """An unknown field may belong to a newer version, so it is an error only if it is another spelling of a field."""
+    """Yields the unknown fields and the values of a wrong type in one part of a configuration."""
     types = types_by_part()[part]
     for name, below in value.items():
-        if name not in types and not (part == "scrape job" and name.endswith("_sd_configs")):
-            near = nearest(name, types)
-            is_misspelled = near is not None and _letters(near) == _letters(name)
-            remedy = (
-                f"write {near}"
-                if is_misspelled
-                else f"remove it{f', or write {near}' if near else ''}"
-            )
-            message = f"{name} is not a field of a {part}"
-            yield rule.failed(
-                "unknown-field", at / name, message, remedy, "error" if is_misspelled else "warning"
-            )
-        elif below is not None and types.get(name) in _TYPES:
+        if name not in types:
+            is_discovery = part == "scrape job" and name.endswith("_sd_configs")
+            if not is_discovery:
+                yield _unknown_field(name, part, at / name, rule)
+        elif below is not None and types[name] in _TYPES:
             expected, is_valid = _TYPES[types[name]]
             if not is_valid(below):
-                yield rule.failed(
-                    "wrong-type", at / name, f"{name} is not {expected}", f"write {expected}"
-                )
+                message = f"{name} is not {expected}"
+                yield rule.failed("wrong-type", at / name, message, f"write {expected}")
+
+
+def _unknown_field(name: str, part: str, at: FieldPath, rule: Rule) -> Finding:
+    message = f"{name} is not a field of a {part}"
+    near = nearest(name, types_by_part()[part])
+    if near is not None and _letters(near) == _letters(name):
+        return rule.failed("unknown-field", at, message, f"write {near}", "error")
+
+    # A field that is not another spelling of a known one may belong to a newer version.
+    remedy = f"remove it, or write {near}" if near else "remove it"
+    return rule.failed("unknown-field", at, message, remedy, "warning")
 
 
 def _letters(name: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, ObjectRef, labels_of, selects, value_at
@@ -65,22 +65,23 @@ def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
 
 
 def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports a rule or a monitor that no server selects."""
     servers = servers_for(obj, scope)
     at = FieldPath(obj, ("metadata", "name"))
     reasons = [why_not_selected(server, obj, scope) for server in servers]
-    refs = {*map(ObjectRef.of, servers)}
-    others = [
-        s
-        for k in SELECTED_BY[obj["kind"]][1]
-        for s in scope.anywhere(GROUP, k)
-        if ObjectRef.of(s) not in refs
-    ]
+
+    refs = {ObjectRef.of(server) for server in servers}
+    others: list[Object] = []
+    for kind in SELECTED_BY[obj["kind"]][1]:
+        found = scope.anywhere(GROUP, kind)
+        others.extend(server for server in found if ObjectRef.of(server) not in refs)
+
     if reasons and all(reasons) and all(why_not_selected(server, obj, scope) for server in others):
+        message = f"no server loads it: {'; '.join(reasons[:3])}"
         remedy = "give it the labels and the namespace that a server selects"
-        yield UNUSED.failed(
-            "not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy
-        )
-    elif not reasons and obj["kind"] == "PrometheusRule" and not labels_of(obj):
+        yield UNUSED.failed("not-selected", at, message, remedy)
+    elif not servers and obj["kind"] == "PrometheusRule" and not labels_of(obj):
+        # Without a server in the manifests, the labels of a monitor hint at what it selects.
         namespace = obj["metadata"]["namespace"]
         for monitor in scope.by_name(GROUP, "ServiceMonitor", namespace).values():
             keys = sorted({"prometheus", "release"} & labels_of(monitor).keys())
@@ -193,36 +194,36 @@ def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Finding]:
 def target_ports(monitor: Object, scope: Scope) -> set[str] | None:
     """Returns the port names of the Services or pod templates that a monitor selects; None if it selects none."""
     spec = monitor.get("spec") or {}
-    namespaces = value_at(spec, "namespaceSelector.matchNames") or [
-        monitor["metadata"]["namespace"]
-    ]
-    if monitor["kind"] == "ServiceMonitor":
-        targets = [
-            (
-                service["metadata"]["namespace"],
-                labels_of(service),
-                value_at(service, "spec.ports") or [],
-            )
-            for service in scope.objects("", "Service")
-        ]
-    else:
-        targets = [
-            (
-                pod.namespace,
-                pod.labels,
-                [port for c in pod.containers for port in c.spec.get("ports") or []],
-            )
-            for pod in scope.pods
-        ]
-
+    namespaces = value_at(spec, "namespaceSelector.matchNames")
+    if not namespaces:
+        namespaces = [monitor["metadata"]["namespace"]]
     is_everywhere = value_at(spec, "namespaceSelector.any")
-    candidates = [
-        (labels, ports)
-        for namespace, labels, ports in targets
-        if namespace in namespaces or is_everywhere
-    ]
-    selected = [ports for labels, ports in candidates if selects(spec.get("selector"), labels)]
+
+    selected = []
+    for namespace, labels, ports in _possible_targets(monitor, scope):
+        if (namespace in namespaces or is_everywhere) and selects(spec.get("selector"), labels):
+            selected.append(ports)
     if not selected:
         return None
 
-    return {port["name"] for ports in selected for port in ports if port.get("name")}
+    names: set[str] = set()
+    for ports in selected:
+        names.update(port["name"] for port in ports if port.get("name"))
+    return names
+
+
+def _possible_targets(
+    monitor: Object, scope: Scope
+) -> Iterator[tuple[str, Mapping[str, str], list[Object]]]:
+    """Yields the namespace, labels and ports of each Service or pod template, whichever the monitor is for."""
+    if monitor["kind"] == "ServiceMonitor":
+        for service in scope.objects("", "Service"):
+            ports = value_at(service, "spec.ports") or []
+            yield service["metadata"]["namespace"], labels_of(service), ports
+        return
+
+    for pod in scope.pods:
+        ports = []
+        for container in pod.containers:
+            ports.extend(container.spec.get("ports") or [])
+        yield pod.namespace, pod.labels, ports

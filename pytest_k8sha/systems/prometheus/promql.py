@@ -38,34 +38,47 @@ class UnsupportedExpression(ValueError):
 
 
 def parse(text: str) -> ast.Expr:
-    """Raises `InvalidExpression` or `UnsupportedExpression` with the reason."""
-    code = _TEXT.sub(lambda match: "" if match[0].startswith("#") else '""', text)
+    """Parses PromQL. Raises `InvalidExpression` or `UnsupportedExpression` with the reason."""
+    code = _TEXT.sub(_without_content, text)
     if len(_OPERATOR.findall(code)) > MAX_OPERATORS:
         raise UnsupportedExpression(f"it has more than {MAX_OPERATORS} operators")
 
-    try:  # the library reads escape sequences in raw strings too
-        expression = ast.parse(
-            _TEXT.sub(lambda m: json.dumps(m[0][1:-1]) if m[0][0] == "`" else m[0], text)
-        )
+    try:
+        # The library reads escape sequences in raw strings too.
+        expression = ast.parse(_TEXT.sub(_raw_as_quoted, text))
     except (ValueError, OverflowError) as error:
-        message = str(error)
-        reason = next(
-            (reason for reason, pattern in _UNSUPPORTED.items() if re.search(pattern, code)), ""
-        )
-        regex = message.removeprefix("illegal regex for ")
-        if (
-            reason
-            or _OTHER_FUNCTIONS.match(message)
-            or (regex != message and not regex_problem(regex))
-        ):
-            raise UnsupportedExpression(
-                reason or f"the linter's parser reports: {message}"
-            ) from error
-        raise InvalidExpression(message) from error
+        reason = _why_unsupported(code, str(error))
+        if reason:
+            raise UnsupportedExpression(reason) from error
+        raise InvalidExpression(str(error)) from error
 
     if any(selector.matchers.or_matchers for selector in selectors(expression)):
         raise InvalidExpression("label matchers cannot be joined with or")
     return expression
+
+
+def _without_content(match: re.Match[str]) -> str:
+    """Removes a comment, and empties a string."""
+    return "" if match[0].startswith("#") else '""'
+
+
+def _raw_as_quoted(match: re.Match[str]) -> str:
+    """Writes a string in backticks as one in double quotes."""
+    token = match[0]
+    return json.dumps(token[1:-1]) if token.startswith("`") else token
+
+
+def _why_unsupported(code: str, error: str) -> str:
+    """Returns why the library may reject an expression that Prometheus accepts. Empty if it is invalid."""
+    for reason, pattern in _UNSUPPORTED.items():
+        if re.search(pattern, code):
+            return reason
+
+    regex = error.removeprefix("illegal regex for ")
+    is_about_regex = regex != error
+    if _OTHER_FUNCTIONS.match(error) or (is_about_regex and not regex_problem(regex)):
+        return f"the linter's parser reports: {error}"
+    return ""
 
 
 def compile_regex(pattern: str) -> re.Pattern[str] | None:

@@ -155,20 +155,18 @@ def _gaps(rule: Object, root: ast.Expr, interval: float, at: FieldPath) -> Itera
 
 
 def _quota_ratio(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
+    """Reports the usage of containers, or a count of pods, that is divided by a quota."""
     for node in promql.walk(root):
-        if isinstance(node, ast.BinaryExpr) and str(node.op) == "/":
-            used, hard = (
-                {promql.metric_name(s) for s in promql.selectors(side)}
-                for side in (node.lhs, node.rhs)
+        if not isinstance(node, ast.BinaryExpr) or str(node.op) != "/":
+            continue
+
+        used = {promql.metric_name(selector) for selector in promql.selectors(node.lhs)}
+        hard = {promql.metric_name(selector) for selector in promql.selectors(node.rhs)}
+        is_usage = used and all(name.startswith(("container_", "kube_pod_info")) for name in used)
+        if is_usage and hard == {"kube_resourcequota"}:
+            message = (
+                "this ratio does not show when the quota is exhausted: a quota counts requests and limits, not "
+                "usage, and leaves out completed pods"
             )
-            if (
-                hard == {"kube_resourcequota"}
-                and used
-                and all(re.match("container_|kube_pod_info", x) for x in used)
-            ):
-                message = (
-                    "this ratio does not show when the quota is exhausted: a quota counts requests and limits, not "
-                    "usage, and leaves out completed pods"
-                )
-                remedy = 'to watch the quota, divide kube_resourcequota{type="used"} by type="hard", ignoring (type)'
-                yield UNRELIABLE.failed("usage-is-not-quota", at, message, remedy, "note")
+            remedy = 'to watch the quota, divide kube_resourcequota{type="used"} by type="hard", ignoring (type)'
+            yield UNRELIABLE.failed("usage-is-not-quota", at, message, remedy, "note")

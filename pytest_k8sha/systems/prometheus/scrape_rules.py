@@ -60,43 +60,32 @@ def mistakes_of(config: Object, at: FieldPath) -> Iterator[Finding]:
 
 
 def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
+    """Yields the mistakes of a scrape job. ``interval`` is the global scrape interval."""
     yield from fields.check(job, "scrape job", at, INVALID_CONFIGURATION)
-    yield from timeout(
-        job.get("scrape_interval") or interval, job.get("scrape_timeout"), at / "scrape_timeout"
-    )
+    interval = job.get("scrape_interval") or interval
+    yield from timeout(interval, job.get("scrape_timeout"), at / "scrape_timeout")
+
     for key in ("relabel_configs", "metric_relabel_configs"):
         for index, step in mappings(job, key):
-            yield from fields.check(
-                step, "relabeling step", at / key / index, INVALID_CONFIGURATION
-            )
-            yield from relabeling(step, "target_label", at / key / index)
+            location = at / key / index
+            yield from fields.check(step, "relabeling step", location, INVALID_CONFIGURATION)
+            yield from relabeling(step, "target_label", location)
 
     steps = {step.get("target_label"): (i, step) for i, step in mappings(job, "relabel_configs")}
-    for index, static in mappings(job, "static_configs") if not steps else ():
-        if any("/" in str(target) for target in static.get("targets") or []):
-            message = "a target is a URL"
-            remedy = "write HOST:PORT, and set scheme and metrics_path"
-            yield INVALID_CONFIGURATION.failed(
-                "target-is-url", at / "static_configs" / index, message, remedy
-            )
-        elif host := next(
-            filter(None, (OTHER_CLUSTER.match(str(t)) for t in static.get("targets") or [])), None
-        ):
-            message = f"Kubernetes does not resolve {host[0]}; it needs a DNS zone of your own"
-            remedy = "use an address that the other cluster exposes"
-            location = at / "static_configs" / index
-            yield WRONG_DATA.failed("unresolvable-address", location, message, remedy, "warning")
+    if not steps:  # relabeling can turn any target into an address
+        for index, static in mappings(job, "static_configs"):
+            yield from _static_targets(static, at / "static_configs" / index)
 
     if str(job.get("metrics_path")).endswith("/federate") and "__param_match[]" not in steps:
         yield from federation(job, "honor_labels", at)
 
-    remote = [
-        (index, discovery)
-        for index, discovery in mappings(job, "kubernetes_sd_configs")
-        if discovery.get("api_server")
-        and not _OWN_API_SERVER.fullmatch(str(discovery["api_server"]))
-    ]
-    for index, discovery in remote:
+    is_remote = False
+    for index, discovery in mappings(job, "kubernetes_sd_configs"):
+        api_server = discovery.get("api_server")
+        if not api_server or _OWN_API_SERVER.fullmatch(str(api_server)):
+            continue
+
+        is_remote = True
         if _OWN_CREDENTIALS in str(discovery):
             message = "it uses the token or the CA of its own cluster for api_server, which another cluster rejects"
             remedy = "if api_server is another cluster, mount a token and the CA of that cluster"
@@ -105,9 +94,25 @@ def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
 
     index, step = steps.get("__address__", (0, {}))
     if _OWN_API_SERVER.fullmatch(str(step.get("replacement"))) and not step.get("source_labels"):
-        yield from _through_api_server(
-            job, set(steps), at / "relabel_configs" / index, is_remote=bool(remote)
-        )
+        location = at / "relabel_configs" / index
+        yield from _through_api_server(job, set(steps), location, is_remote=is_remote)
+
+
+def _static_targets(static: Object, at: FieldPath) -> Iterator[Finding]:
+    """Yields at most one mistake in the targets of an entry of static_configs."""
+    targets = [str(target) for target in static.get("targets") or []]
+    if any("/" in target for target in targets):
+        remedy = "write HOST:PORT, and set scheme and metrics_path"
+        yield INVALID_CONFIGURATION.failed("target-is-url", at, "a target is a URL", remedy)
+        return
+
+    for target in targets:
+        host = OTHER_CLUSTER.match(target)
+        if host:
+            message = f"Kubernetes does not resolve {host[0]}; it needs a DNS zone of your own"
+            remedy = "use an address that the other cluster exposes"
+            yield WRONG_DATA.failed("unresolvable-address", at, message, remedy, "warning")
+            return
 
 
 def _through_api_server(

@@ -66,69 +66,91 @@ def series_of(selector: VectorSelector, recorded: Collection[str]) -> Series:
 def mistakes_of(
     selector: VectorSelector, recorded: Collection[str], at: FieldPath
 ) -> Iterator[Finding]:
+    """Yields the mistakes of a selector: one for its metric, and at most one for each matcher."""
     name = promql.metric_name(selector)
     matchers = promql.matchers(selector)
-    metric = None if name in recorded else exporters.describe(name)
-    if name not in recorded and (missing := exporters.not_exported(name)):
-        yield NEVER.failed(
-            "metric-not-exported",
-            at,
-            f"{name} selects nothing: {missing[0]}",
-            missing[1],
-            "warning",
-        )
+    is_recorded = name in recorded
+    missing = None if is_recorded else exporters.not_exported(name)
+    if missing:
+        reason, remedy = missing
+        message = f"{name} selects nothing: {reason}"
+        yield NEVER.failed("metric-not-exported", at, message, remedy, "warning")
 
     by_label = grouped((label, (operator, value)) for label, operator, value in set(matchers))
-    for label, operator, value in dict.fromkeys(matchers):
-        # The instance of a probed endpoint.
-        shown = redact_text(value, "path") if "://" in value else value
-        text = f'{label}{operator}"{shown}"'
-        is_name = bool(_NAMES.fullmatch(label))
-        is_pattern = re.search(r"\.[*+]", value) or (
-            _PATTERN.search(value) and not _FREE_TEXT.search(label)
-        )
-        if operator in {"=", "!="} and (is_pattern or (is_name and re.search(r"[*|]", value))):
-            regex = re.sub(r"(?<![.\])])\*", ".*", shown)
-            effect = "matches no series" if operator == "=" else "excludes no series"
-            message = f"{text} {effect}: {operator} compares the text literally"
-            remedy = f'write {label}{operator[0]}~"{regex}"'
-            is_certain = is_name or re.fullmatch(r"\([\w.-]+(\|[\w.-]+)+\)", value)
-            yield NEVER.failed(
-                "pattern-in-equality", at, message, remedy, None if is_certain else "warning"
-            )
-        elif operator in {"=~", "!~"} and re.search(r"\w[-_]\*(?:$|\|)", value):
-            message = (
-                f"{text} is a regular expression, in which * repeats only the character before it"
-            )
-            remedy = 'write {}{}"{}"'.format(label, operator, re.sub(r"(?<=[-_])\*", ".*", shown))
-            yield (NEVER if operator == "=~" else UNRELIABLE).failed(
-                "glob-in-regex", at, message, remedy, "warning"
-            )
-        elif operator == "=" and any(
-            promql.accepts(*other, value) is False for other in by_label[label]
-        ):
-            message = f"{text} contradicts another matcher for {label}, and a series must satisfy all of them"
-            yield NEVER.failed(
-                "contradictory-matchers", at, message, f'list alternatives as {label}=~"a|b"'
-            )
-            return
-        elif metric is None or promql.accepts(operator, value, "") is not False:
+    for matcher in dict.fromkeys(matchers):
+        label, operator, value = matcher
+        mistake = _pattern_mistake(matcher, at)
+        if mistake is not None:
+            yield mistake
             continue
-        elif (values := metric.values.get(label)) and all(
-            promql.accepts(operator, value, v) is False for v in values
-        ):
-            message = f"{text} matches no series of {name}"
-            yield NEVER.failed(
-                "unknown-label-value", at, message, f"use one of {', '.join(values)}"
-            )
-        elif label in metric.lacks.split() or (
-            label.startswith("label_") and name.startswith("kube_")
-        ):
-            message = (
-                f"{text} matches nothing unless relabeling adds {label}: {name} has no such label"
-            )
-            if label in {"pod_name", "container_name"}:
-                remedy = f"use the label {label.removesuffix('_name')}"
-            else:
-                remedy = f"join {name} with a metric that has {label}"
-            yield NEVER.failed("unknown-label", at, message, remedy, "warning")
+
+        others = by_label[label] if operator == "=" else []
+        if any(promql.accepts(*other, value) is False for other in others):
+            message = f"{_text(matcher)} contradicts another matcher for {label}, and a series must satisfy all of them"
+            remedy = f'list alternatives as {label}=~"a|b"'
+            yield NEVER.failed("contradictory-matchers", at, message, remedy)
+            return
+
+        if not is_recorded:
+            yield from _label_mistakes(name, matcher, at)
+
+
+def _shown(value: str) -> str:
+    # The instance of a probed endpoint is a URL, which may hold a secret.
+    return redact_text(value, "path") if "://" in value else value
+
+
+def _text(matcher: tuple[str, str, str]) -> str:
+    label, operator, value = matcher
+    return f'{label}{operator}"{_shown(value)}"'
+
+
+def _pattern_mistake(matcher: tuple[str, str, str], at: FieldPath) -> Finding | None:
+    """Finds a pattern that is compared literally, or a glob that is read as a regular expression."""
+    label, operator, value = matcher
+    is_name = bool(_NAMES.fullmatch(label))
+    is_pattern = (
+        re.search(r"\.[*+]", value)
+        or (_PATTERN.search(value) and not _FREE_TEXT.search(label))
+        or (is_name and re.search(r"[*|]", value))
+    )
+    if operator in {"=", "!="} and is_pattern:
+        regex = re.sub(r"(?<![.\])])\*", ".*", _shown(value))
+        effect = "matches no series" if operator == "=" else "excludes no series"
+        message = f"{_text(matcher)} {effect}: {operator} compares the text literally"
+        remedy = f'write {label}{operator[0]}~"{regex}"'
+        is_certain = is_name or re.fullmatch(r"\([\w.-]+(\|[\w.-]+)+\)", value)
+        return NEVER.failed(
+            "pattern-in-equality", at, message, remedy, None if is_certain else "warning"
+        )
+
+    if operator in {"=~", "!~"} and re.search(r"\w[-_]\*(?:$|\|)", value):
+        regex = re.sub(r"(?<=[-_])\*", ".*", _shown(value))
+        message = f"{_text(matcher)} is a regular expression, in which * repeats only the character before it"
+        remedy = f'write {label}{operator}"{regex}"'
+        rule = NEVER if operator == "=~" else UNRELIABLE
+        return rule.failed("glob-in-regex", at, message, remedy, "warning")
+
+    return None
+
+
+def _label_mistakes(name: str, matcher: tuple[str, str, str], at: FieldPath) -> Iterator[Finding]:
+    """Reports a matcher that needs a label or a value which the exporter of the metric does not write."""
+    label, operator, value = matcher
+    metric = exporters.describe(name)
+    # A matcher that accepts the empty string also matches a series without the label.
+    if metric is None or promql.accepts(operator, value, "") is not False:
+        return
+
+    known = metric.values.get(label)
+    is_object_label = label.startswith("label_") and name.startswith("kube_")
+    if known and all(promql.accepts(operator, value, each) is False for each in known):
+        message = f"{_text(matcher)} matches no series of {name}"
+        yield NEVER.failed("unknown-label-value", at, message, f"use one of {', '.join(known)}")
+    elif label in metric.lacks.split() or is_object_label:
+        message = f"{_text(matcher)} matches nothing unless relabeling adds {label}: {name} has no such label"
+        if label in {"pod_name", "container_name"}:
+            remedy = f"use the label {label.removesuffix('_name')}"
+        else:
+            remedy = f"join {name} with a metric that has {label}"
+        yield NEVER.failed("unknown-label", at, message, remedy, "warning")

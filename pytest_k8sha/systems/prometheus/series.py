@@ -77,11 +77,16 @@ class Series:
         return replace(self, low=-inf if isnan(low) else low, high=inf if isnan(high) else high)
 
     def union(self, other: Series) -> Series:
+        """Returns what holds for the series of both, as in the result of ``or``."""
+        only = None
+        if self.only is not None and other.only is not None:
+            only = self.only | other.only
+
+        dropped_by_either = self.dropped | other.dropped
+        dropped = {label for label in dropped_by_either if self.lacks(label) and other.lacks(label)}
         return Series(
-            only=None if self.only is None or other.only is None else self.only | other.only,
-            dropped=frozenset(
-                filter(lambda x: self.lacks(x) and other.lacks(x), self.dropped | other.dropped)
-            ),
+            only=only,
+            dropped=frozenset(dropped),
             low=min(self.low, other.low),
             high=max(self.high, other.high),
             is_conditional=self.is_conditional or other.is_conditional,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from difflib import SequenceMatcher
 
@@ -40,28 +40,35 @@ class SeriesSearch:
 
     def _missing(self, node: ast.Expr) -> list[MissingSeries]:
         if isinstance(node, ast.VectorSelector):
-            return [series] if (series := self._search(node)) else []
+            series = self._search(node)
+            return [series] if series else []
         if isinstance(node, ast.Call) and node.func.name in ABSENT:
             return []
 
         operator = str(node.op) if isinstance(node, ast.BinaryExpr) else ""
-        operands = [
-            self._missing(child)
-            for child in promql.children(node)[: 1 if operator == "unless" else None]
-        ]
-        if operator == "or":  # one side is enough, unless it is only a default such as vector(0)
-            sides = [
-                m
-                for m, side in zip(operands, promql.children(node), strict=True)
-                if promql.selectors(side)
-            ]
-            return min(
-                sides,
-                key=lambda side: (any(series.is_certain for series in side), len(side)),
-                default=[],
-            )
+        children = promql.children(node)
+        if operator == "or":
+            return self._missing_in_best(children)
+        if operator == "unless":  # its right side may be empty
+            children = children[:1]
 
-        return [series for operand in operands for series in operand]
+        missing = []
+        for child in children:
+            missing.extend(self._missing(child))
+        return missing
+
+    def _missing_in_best(self, sides: Iterable[ast.Expr]) -> list[MissingSeries]:
+        """Returns what the more complete side of ``or`` lacks, because one side is enough."""
+        candidates = []
+        for side in sides:
+            missing = self._missing(side)
+            if promql.selectors(side):  # a default such as vector(0) does not count
+                candidates.append(missing)
+
+        def gravity(missing: list[MissingSeries]) -> tuple[bool, int]:
+            return any(series.is_certain for series in missing), len(missing)
+
+        return min(candidates, key=gravity, default=[])
 
     def _search(self, selector: ast.VectorSelector) -> MissingSeries | None:
         name = promql.metric_name(selector)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import format_quantity, is_quantity, parse
@@ -76,8 +77,9 @@ def amounts(limit: Object | None) -> dict[str, Fraction]:
     causes=[Cause("rancher-quota-invalid", "broken", "{object} {has|have} an invalid quota")],
 )
 def check_project(project: Object) -> Iterator[Problem]:
-    """The check and `k8sha lint` find a project quota with unknown or unpaired resources, or that is
-    smaller than a namespace's default.
+    """The check and `k8sha lint` find a project quota with unknown or unpaired resources or invalid
+    amounts, or that is smaller than a namespace's default. They also find a default request for
+    containers that exceeds the default limit.
     """
     for field in (TOTAL, SHARE):
         for key, amount in (value_at(project, field) or {}).items():
@@ -156,37 +158,39 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
     ],
 )
 def check_namespaces(judge: Judge, cluster: Cluster) -> None:
-    """Compares the namespaces with their Projects only on the cluster that has them.
+    """The check finds a namespace whose project is missing or misnamed, or whose quota is missing or
+    does not fit. It also finds a project whose namespaces together get more than its quota.
 
-    The check finds a namespace whose project is missing or misnamed, or whose quota is missing or
-    does not fit. `k8sha lint` checks only the annotation.
+    Namespaces are compared with their Projects only on the cluster where Rancher runs, and that
+    part is skipped elsewhere. `k8sha lint` checks only the annotation.
     """
-    existing = (n for n in cluster.snapshot.current("v1", "Namespace") if not is_being_deleted(n))
-    namespaces = [n for n in existing if PROJECT in {*annotations_of(n), *labels_of(n)}]
+    namespaces = []
+    for namespace in cluster.snapshot.current("v1", "Namespace"):
+        is_in_project = PROJECT in annotations_of(namespace) or PROJECT in labels_of(namespace)
+        if is_in_project and not is_being_deleted(namespace):
+            namespaces.append(namespace)
     require(namespaces, "namespace in a Rancher project")
+
     has_projects = any((kind.group, kind.kind) == (GROUP, "Project") for kind in cluster.kinds)
     listed = cluster.resource(API_VERSION, "Project").list(LOCAL) if has_projects else []
     projects = {f"{LOCAL}:{name_of(project)}": project for project in listed}
     quotas = cluster.resource("v1", "ResourceQuota").list(labels=QUOTA_LABEL)
     if not projects:
-        judge.skipped(
-            "the quotas of the projects", "the Projects are on the cluster where Rancher runs"
-        )
+        reason = "the Projects are on the cluster where Rancher runs"
+        judge.skipped("the quotas of the projects", reason)
 
-    rule = ResourceRule(
-        "v1", "Namespace", lambda namespace: _namespace_problems(namespace, projects, quotas)
-    )
+    problems_of = partial(_namespace_problems, projects=projects, quotas=quotas)
+    rule = ResourceRule("v1", "Namespace", problems_of)
     for namespace in namespaces:
         judge.add(rule.evaluate(namespace))
 
     for project_id, project in projects.items():
-        members = {
-            name_of(space)
-            for space in namespaces
-            if annotations_of(space).get(PROJECT) == project_id
-        }
+        members = set()
+        for namespace in namespaces:
+            if annotations_of(namespace).get(PROJECT) == project_id:
+                members.add(name_of(namespace))
         shares = [quota for quota in quotas if quota["metadata"]["namespace"] in members]
-        rule = ResourceRule(API_VERSION, "Project", lambda obj, s=shares: _overdrawn(obj, s))  # type: ignore[misc]
+        rule = ResourceRule(API_VERSION, "Project", partial(_overdrawn, quotas=shares))
         judge.add(rule.evaluate(project))
 
 

@@ -25,41 +25,40 @@ class RancherModel(OperatedModel):
     promises = OperatedModel.promises - {"limits"}
 
     def establish(self, tenant: Tenant, namespaces: list[Object], objects: list[Object]) -> None:
-        cluster = tenant.cluster
+        """Creates the Project, then its namespaces and their objects, and last its members."""
         project_id = f"{LOCAL}:{tenant.name}"
         (project,) = self.main_objects(objects)
-        self.create_new(
-            tenant, {**project, "metadata": {**project["metadata"], "namespace": LOCAL}}
-        )
-        for namespace in namespaces:
-            namespace["metadata"]["annotations"] = {
-                CREATOR: "k8sha",
-                **annotations_of(namespace),
-                PROJECT: project_id,
-            }
+        metadata = {**project["metadata"], "namespace": LOCAL}
+        self.create_new(tenant, {**project, "metadata": metadata})
 
-        template.make_namespaces(cluster, namespaces)
+        for namespace in namespaces:
+            annotations = {CREATOR: "k8sha", **annotations_of(namespace), PROJECT: project_id}
+            namespace["metadata"]["annotations"] = annotations
+        template.make_namespaces(tenant.cluster, namespaces)
+
         members = [obj for obj in objects if obj["kind"] == MEMBER]
-        self.apply_to_each(
-            tenant, [obj for obj in objects if obj is not project and obj not in members]
-        )
+        namespaced = [obj for obj in objects if obj is not project and obj not in members]
+        self.apply_to_each(tenant, namespaced)
         if value_at(project, SHARE):
             self.wait(tenant, lambda: _missing(tenant, "v1", "ResourceQuota", QUOTA_LABEL))
 
-        def home() -> str:
-            """The namespace that Rancher creates for the members of the project."""
+        self._add_members(tenant, project_id, members)
+
+    def _add_members(self, tenant: Tenant, project_id: str, members: list[Object]) -> None:
+        """Creates the members in the backing namespace, which Rancher creates for the project."""
+        cluster = tenant.cluster
+
+        def backing_namespace() -> str:
             return str(value_at(self._read(tenant), "status.backingNamespace") or tenant.name)
 
-        self.wait(
-            tenant,
-            lambda: (
-                "" if cluster.resource("v1", "Namespace").find(home()) else "no backing namespace"
-            ),
-        )
+        def missing_namespace() -> str:
+            exists = cluster.resource("v1", "Namespace").find(backing_namespace())
+            return "" if exists else "no backing namespace"
+
+        self.wait(tenant, missing_namespace)
         for member in members:
-            cluster.resource(API_VERSION, MEMBER).create(
-                {**member, "projectName": project_id}, home()
-            )
+            binding = {**member, "projectName": project_id}
+            cluster.resource(API_VERSION, MEMBER).create(binding, backing_namespace())
 
         if members:
             self.wait(tenant, lambda: _missing(tenant, rbac_rules.API_VERSION, "RoleBinding", None))

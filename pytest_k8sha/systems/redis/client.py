@@ -101,16 +101,17 @@ def password_sources(container: Object) -> tuple[str, str]:
     hold the password. The files that the command names come first. A script may start the server with any other."""
     command = " ".join([*(container.get("command") or []), *(container.get("args") or [])])
     variables = re.findall(r"""--requirepass ["']?\$[({]?([A-Za-z_]\w*)""", command)
+
     files = re.findall(r"""(?:redis|valkey)-(?:server|sentinel) +["']?([\w./][\w./-]*)""", command)
-    files += [
-        token
-        for token in re.findall(r"[\w./-]+", command)
-        if re.fullmatch(r"[\w./].*\.conf", token)
-    ]
+    for token in re.findall(r"[\w./-]+", command):
+        if re.fullmatch(r"[\w./].*\.conf", token):
+            files.append(token)
+
     mounts = [mount["mountPath"] for mount in container.get("volumeMounts") or []]
-    files += [
-        path if path.endswith(".conf") else f"{path}/*.conf" for path in (*_USUAL_FOLDERS, *mounts)
-    ]
+    for path in (*_USUAL_FOLDERS, *mounts):
+        pattern = path if path.endswith(".conf") else f"{path}/*.conf"
+        files.append(pattern)
+
     return " ".join(variables), " ".join(files)
 
 

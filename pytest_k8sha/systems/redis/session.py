@@ -56,15 +56,17 @@ class Shard:
     @classmethod
     def parse(cls, lines: list[str]) -> Shard:
         """Returns the shard of the node that gave this reply to CLUSTER NODES."""
+        # The columns are: id, address, flags, id of the primary or "-", four of state, and the slots.
         nodes = {columns[0]: columns for columns in map(str.split, lines)}
-        # An entry in brackets is a slot that is being moved.
-        slots = {
-            name: [entry for entry in columns[8:] if entry[0] != "["]
-            for name, columns in nodes.items()
-        }
+        slots = {}
+        for node_id, columns in nodes.items():
+            # An entry in brackets is a slot that is being moved.
+            slots[node_id] = [entry for entry in columns[8:] if not entry.startswith("[")]
+
         myself = next(columns for columns in nodes.values() if "myself" in columns[2].split(","))
-        ranges = slots.get(myself[0] if myself[3] == "-" else myself[3], [])
-        return cls(min(ranges, key=_first_slot, default=""), frozenset(nodes), any(slots.values()))
+        primary_id = myself[0] if myself[3] == "-" else myself[3]
+        first_range = min(slots.get(primary_id, []), key=_first_slot, default="")
+        return cls(first_range, frozenset(nodes), any(slots.values()))
 
     def key(self, name: str) -> str:
         """Returns a key that starts with ``name`` and belongs to this shard."""
@@ -128,43 +130,51 @@ class RedisSession(Client):
     def replication(self) -> Replication:
         info = self.info()
         wait = self._wait_for_replicas
-        online = sum(
-            "state=online" in value for name, value in info.items() if name.startswith("slave")
-        )
+        replicas = [value for name, value in info.items() if name.startswith("slave")]
+        online = sum("state=online" in replica for replica in replicas)
+
         names = ["min-replicas-to-write", "min-replicas-max-lag", "appendonly"]
-        settings = {
-            name: self.setting(name)
-            for name in [*names, *(["cluster-node-timeout"] if self.shard else [])]
-        }
-        described = [f"{name} {value}" for name, value in settings.items() if value is not None]
-        described = [
-            f"clients send WAIT {wait}" if wait else "clients do not send WAIT",
-            *described,
-        ]
-        remedies = [] if info.get("aof_enabled") == "1" else [PERSISTENCE_REMEDY]
+        if self.shard:
+            names.append("cluster-node-timeout")
+        settings = {name: self.setting(name) for name in names}
+        described = [f"clients send WAIT {wait}" if wait else "clients do not send WAIT"]
+        described.extend(f"{name} {value}" for name, value in settings.items() if value is not None)
+
+        remedies = []
+        if info.get("aof_enabled") != "1":
+            remedies.append(PERSISTENCE_REMEDY)
         if not self.shard and settings["min-replicas-to-write"] in {"0", None}:
             remedies.append(FENCING_REMEDY)
-
         remedies.append(_MORE_REPLICAS_REMEDY if wait else _WAIT_REMEDY)
+
+        if self.shard:
+            outage_remedy = (
+                "run three shards or more with two replicas each, on different nodes, "
+                "and lower cluster-node-timeout"
+            )
+        else:
+            outage_remedy = "run two replicas and three Sentinels on different nodes, and lower down-after-milliseconds"
+
+        # Something else may promote a replica, so without a cluster or a Sentinel the failover is unknown.
+        failover = True if self.shard or self._has_sentinels() else None
         node_timeout = settings.get("cluster-node-timeout")
-        fails_over = self.shard or self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in (
-            [],
-            ["0"],
-        )
+        detection = int(node_timeout) / 1000 if node_timeout else None
+        mode = "replication with WAIT" if wait else "asynchronous replication"
         return Replication(
-            mode="replication with WAIT" if wait else "asynchronous replication",
+            mode=mode,
             setting=", ".join(described),
             synchronous=0 < wait <= online,
-            failover=True if fails_over else None,
-            detection=int(node_timeout) / 1000 if node_timeout else None,
-            outage_remedy=(
-                "run three shards or more with two replicas each, on different nodes, and lower cluster-node-timeout"
-                if self.shard
-                else "run two replicas and three Sentinels on different nodes, and lower down-after-milliseconds"
-            ),
+            failover=failover,
+            detection=detection,
+            outage_remedy=outage_remedy,
             loss_remedy="; ".join(remedies),
             replaced_if_partitioned=True,
         )
+
+    def _has_sentinels(self) -> bool:
+        """Whether a Sentinel watches this server: each subscribes to a channel on it."""
+        subscribers = self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:]
+        return subscribers not in ([], ["0"])
 
     def _key(self, table: str) -> str:
         return self.shard.key(table) if self.shard else table

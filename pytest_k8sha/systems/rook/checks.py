@@ -45,8 +45,12 @@ _check = partial(
     ],
 )
 def check_ceph(cluster: Cluster, judge: Judge) -> None:
-    """Ceph needs 3 monitors and 2 managers, none of which may share a node. Each pool needs 3 copies
-    or 2 coding chunks, and must not have `failureDomain: osd`. The status must be `HEALTH_OK`.
+    """Ceph needs 3 monitors and 2 managers, none of which may share a node. Each pool needs 3
+    copies or 2 coding chunks, and must not have `failureDomain: osd`. The status must be
+    `HEALTH_OK`.
+
+    The health check must be enabled, and must have run within its interval plus 10 minutes. A
+    pool, file system or object store fails in the phase `Failure`.
     """
     judge_all(judge, cluster, CEPH)
 

@@ -50,34 +50,20 @@ def monitor_problems(
 
 def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[Problem]:
     """Yields the problems of a pool's spec with the ready ``osds``. ``field`` names it in a file system or store."""
-    where, suffix = (f" in {field}", f":{field}") if field else ("", "")
-    replicated = pool.get("replicated") or {}
-    coded = pool.get("erasureCoded") or {}
-    if coded.get("codingChunks"):
-        needed = coded.get("dataChunks", 0) + coded["codingChunks"]
-        may_lose = coded["codingChunks"] - 1
-    else:
-        needed = math.ceil(
-            replicated.get("size", 0) / (replicated.get("replicasPerFailureDomain") or 1)
-        )
-        # Ceph's default min_size is size - size / 2, or one more than the data chunks.
-        may_lose = needed // 2
-
+    where = f" in {field}" if field else ""
+    suffix = f":{field}" if field else ""
+    needed, may_lose = _redundancy(pool)
     domain = pool.get("failureDomain") or "host"
     serving = [osd for osd in osds if _serves(pool, labels_of(osd))]
-    usable = [labels_of(osd) for osd in serving]
-    available = (
-        len(usable)
-        if domain == "osd"
-        else len({osd.get(LOCATION + domain) for osd in usable} - {None})
-    )
+
+    available = _count_domains(serving, domain)
     if available < needed:
-        limits = "".join(
-            f" with {key} {pool[key]}" for key in ("deviceClass", "crushRoot") if pool.get(key)
-        )
+        restrictions = [key for key in ("deviceClass", "crushRoot") if pool.get(key)]
+        limits = "".join(f" with {key} {pool[key]}" for key in restrictions)
+        verb = "is" if available == 1 else "are"
         message = (
             f"failureDomain {domain}{where} needs {needed} {domain}s with a ready OSD{limits}, and there "
-            f"{'is' if available == 1 else 'are'} {available}, so Ceph cannot place every copy or chunk"
+            f"{verb} {available}, so Ceph cannot place every copy or chunk"
         )
         remedy = (
             f"add OSDs in more {domain}s, or repair those that are down; "
@@ -87,8 +73,9 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
         return
 
     # An OSD on a portable volume is a CRUSH host of its own, wherever its pod runs.
-    hosts = {(osd["spec"]["nodeName"], labels_of(osd).get(f"{LOCATION}host")) for osd in serving}
-    for node, count in Counter(node for node, _ in hosts).most_common(1):
+    hosts = {(osd["spec"]["nodeName"], _location(osd, "host")) for osd in serving}
+    hosts_by_node = Counter(node for node, _ in hosts)
+    for node, count in hosts_by_node.most_common(1):
         if domain == "host" and count > 1:
             message = (
                 f"node {node} runs the OSDs of {count} CRUSH hosts, "
@@ -97,22 +84,44 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
             remedy = "spread the OSD pods over nodes with topologySpreadConstraints in their storageClassDeviceSet"
             yield Problem(message, f"crush-hosts-share-node{suffix}", remedy=remedy)
 
-    crush_hosts = {(osd.get(f"{LOCATION}zone"), osd.get(f"{LOCATION}host")) for osd in usable}
-    zones = Counter(zone for zone, _ in crush_hosts if zone)
-    if (
-        domain == "host"
-        and len(zones) >= max(MIN_ZONES, needed)
-        and max(zones.values()) > max(1, may_lose)
-    ):
+    zoned_hosts = {(_location(osd, "zone"), _location(osd, "host")) for osd in serving}
+    hosts_by_zone = Counter(zone for zone, _ in zoned_hosts if zone)
+    could_use_zones = domain == "host" and len(hosts_by_zone) >= max(MIN_ZONES, needed)
+    if could_use_zones and max(hosts_by_zone.values()) > max(1, may_lose):
         message = (
-            f"the OSDs span {len(zones)} zones, but failureDomain is host{where}, so one zone may hold enough copies "
-            "or chunks to stop I/O when it is lost"
+            f"the OSDs span {len(hosts_by_zone)} zones, but failureDomain is host{where}, so one zone may hold "
+            "enough copies or chunks to stop I/O when it is lost"
         )
         remedy = (
             "check that each zone has room for one copy of the data, then set failureDomain: zone (with "
             "enableCrushUpdates: true, which moves data), or migrate to a new pool if this one is erasure coded"
         )
         yield Problem(message, f"pool-ignores-zones{suffix}", remedy=remedy)
+
+
+def _redundancy(pool: Object) -> tuple[int, int]:
+    """Returns how many failure domains a pool needs, and how many it may lose before I/O stops."""
+    coded = pool.get("erasureCoded") or {}
+    if coded.get("codingChunks"):
+        # Ceph's default min_size is one more than the data chunks.
+        return coded.get("dataChunks", 0) + coded["codingChunks"], coded["codingChunks"] - 1
+
+    replicated = pool.get("replicated") or {}
+    per_domain = replicated.get("replicasPerFailureDomain") or 1
+    needed = math.ceil(replicated.get("size", 0) / per_domain)
+    # Ceph's default min_size is size - size / 2.
+    return needed, needed // 2
+
+
+def _count_domains(osds: Sequence[Object], domain: str) -> int:
+    if domain == "osd":
+        return len(osds)
+    return len({_location(osd, domain) for osd in osds} - {None})
+
+
+def _location(osd: Object, level: str) -> str | None:
+    """Returns the name of the CRUSH bucket of an OSD's pod at a level such as host or zone."""
+    return labels_of(osd).get(LOCATION + level)
 
 
 def _serves(pool: Object, osd: Mapping[str, str]) -> bool:

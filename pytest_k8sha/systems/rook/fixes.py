@@ -150,21 +150,23 @@ def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
 
 def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
     """Returns the number of nodes that can run the daemon; 0 if that also depends on other pods, zones or volumes."""
-    placements = [value_at(ceph, f"spec.placement.{name}") or {} for name in (daemon, "all")]
-    has_other_rules = any(rules.keys() - {"nodeAffinity", "tolerations"} for rules in placements)
-    if has_other_rules or any(
-        value_at(ceph, f"spec.{daemon}.{key}") for key in ("zones", "volumeClaimTemplate")
-    ):
+    own = value_at(ceph, f"spec.placement.{daemon}") or {}
+    shared = value_at(ceph, "spec.placement.all") or {}
+    if (own.keys() | shared.keys()) - {"nodeAffinity", "tolerations"}:
+        return 0
+    if any(value_at(ceph, f"spec.{daemon}.{key}") for key in ("zones", "volumeClaimTemplate")):
         return 0
 
-    tolerations = placements[0].get("tolerations") or placements[1].get("tolerations") or []
-    return sum(
-        is_ready(node)
-        and not value_at(node, "spec.unschedulable")
-        and taints.admits(node, tolerations)
-        and all(node_affinity.matches({"affinity": rules}, node) for rules in placements)
-        for node in cluster.snapshot.current("v1", "Node")
-    )
+    tolerations = own.get("tolerations") or shared.get("tolerations") or []
+
+    def is_eligible(node: Object) -> bool:
+        if not is_ready(node) or value_at(node, "spec.unschedulable"):
+            return False
+        if not taints.admits(node, tolerations):
+            return False
+        return all(node_affinity.matches({"affinity": rules}, node) for rules in (own, shared))
+
+    return sum(is_eligible(node) for node in cluster.snapshot.current("v1", "Node"))
 
 
 def _failure_domains(cluster: Cluster, namespace: str, pool: Object) -> int:

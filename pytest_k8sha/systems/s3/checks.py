@@ -53,19 +53,21 @@ class StoredBackups:
         Windows with a gap are ignored, because full backups may be retained longer than incremental ones.
         """
         before = self.items[:-1]
-        windows = [
-            before[start : start + MEDIAN_WINDOW]
-            for start in range(max(1, len(before) - MEDIAN_WINDOW + 1))
-        ]
-        gapless = [
-            w
-            for w in windows
-            if all(b.modified - a.modified <= self.longest for a, b in pairwise(w))
-        ]
         if not before:
             return None
 
-        return max(median(item.size for item in window) for window in gapless or windows[-1:])
+        count = max(1, len(before) - MEDIAN_WINDOW + 1)
+        windows = [before[start : start + MEDIAN_WINDOW] for start in range(count)]
+        gapless = [window for window in windows if self._is_gapless(window)]
+
+        medians = []
+        for window in gapless or windows[-1:]:
+            medians.append(median(item.size for item in window))
+        return max(medians)
+
+    def _is_gapless(self, window: Iterable[Item]) -> bool:
+        gaps = (later.modified - earlier.modified for earlier, later in pairwise(window))
+        return all(gap <= self.longest for gap in gaps)
 
     @property
     def longest(self) -> float:
@@ -171,8 +173,10 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     ],
 )
 def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
-    """The size is compared with the minimum in the plan and with the usual size, which is the largest
-    median of any ten consecutive backups.
+    """The size is compared with the minimum in the plan and with the usual size, which is the
+    largest median of any ten consecutive earlier backups. Series with a gap are left out, because
+    full backups may be retained longer than incremental ones. With only one backup, the comparison
+    with the usual size is skipped.
     """
     large(judge, object_stores)
 
@@ -228,6 +232,10 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     ],
 )
 def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
+    """The oldest backup must be as old as the retention period of the plan, less its maximum age.
+    The longest gap is measured within that period, including the time since the newest backup. A
+    store without a backup fails.
+    """
     kept(judge, object_stores)
 
 
@@ -353,26 +361,33 @@ def table(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
 
 
 def _row(store: StoredBackups) -> dict[str, str | int]:
+    """Returns the row of one store in the table of backups."""
     items = store.items
 
-    def since(item: Item) -> str:
+    def age(item: Item) -> str:
         return hours(max(0.0, store.now.lo - item.modified))
 
-    labels = {True: "yes", False: "no", None: "not known"}
-    return {
+    row: dict[str, str | int] = {
         "store": store.plan.name,
         "backups": len(items),
         "bytes": sum(item.size for item in items),
-        "newest": items[-1].key if items else "",
-        "age": since(items[-1]) if items else "",
-        "reaches back": since(items[0]) if items else "",
-        "of the usual size": f"{items[-1].size / store.usual:.0%}" if store.usual else "",
-        **{
-            name: labels[getattr(store.care, name, None)]
-            for name in ("encrypted", "versioned", "locked")
-        },
-        "problem": store.problem,
+        "newest": "",
+        "age": "",
+        "reaches back": "",
+        "of the usual size": "",
     }
+    if items:
+        row["newest"] = items[-1].key
+        row["age"] = age(items[-1])
+        row["reaches back"] = age(items[0])
+    if store.usual:
+        row["of the usual size"] = f"{items[-1].size / store.usual:.0%}"
+
+    answers = {True: "yes", False: "no", None: "not known"}
+    for name in ("encrypted", "versioned", "locked"):
+        row[name] = answers[getattr(store.care, name, None)]
+    row["problem"] = store.problem
+    return row
 
 
 def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBackups]:

@@ -134,6 +134,9 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
     """The check is inconclusive for a tunnel without health checks, which Submariner reports as
     connected even if it carries no packet. The health check runs between the gateway nodes, so it
     does not show that pods on other nodes reach the tunnel.
+
+    It fails if there are gateways and none is active, and is inconclusive if the active one knows
+    no other cluster.
     """
     scope = Scope(cluster.snapshot.of_kind)
     clusters = scope.objects(GROUP, "Cluster")
@@ -143,46 +146,47 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
         judge_mistakes(judge, obj, cluster_mistakes(obj, scope))
 
     active = _with_status(gateways, "active", _stale(cluster, gateways))
-    if gateways and not active:
+    if active:
+        _judge_gateway_connections(judge, active[0], scope)
+    elif gateways:
         judge.failed(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
 
-    for gateway in active[:1]:
-        namespace = gateway["metadata"]["namespace"]
-        status = gateway["status"]
-        members, endpoints = (
-            {obj["spec"]["cluster_id"] for obj in scope.by_name(GROUP, kind, namespace).values()}
-            for kind in ("Cluster", "Endpoint")
-        )
-        connections = {
-            entry["endpoint"]["cluster_id"]: entry for entry in status.get("connections") or ()
-        }
-        peers = {*members, *endpoints, *connections} - {status["localEndpoint"]["cluster_id"]}
-        if not peers:
-            judge.inconclusive(
-                _without_namespace(gateway),
-                "it knows no other cluster; check its access to the broker",
-            )
 
-        for peer in sorted(peers):
-            is_active = peer in endpoints
-            absent = (
-                "the gateway has no connection to it"
-                if is_active
-                else "that cluster has no active gateway"
-            )
-            connection = connections.get(peer) or {"status": "missing"}
-            reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
-            subject = ObjectRef.for_name(f"connection to cluster {peer}")
+def _judge_gateway_connections(judge: Judge, gateway: Object, scope: Scope) -> None:
+    """Judges the connection to each other cluster that a Cluster, an Endpoint or the gateway names."""
+    namespace = gateway["metadata"]["namespace"]
+    status = gateway["status"]
+    members = _cluster_ids(scope, "Cluster", namespace)
+    with_endpoint = _cluster_ids(scope, "Endpoint", namespace)
+    entries = status.get("connections") or ()
+    connections = {entry["endpoint"]["cluster_id"]: entry for entry in entries}
+
+    peers = {*members, *with_endpoint, *connections} - {status["localEndpoint"]["cluster_id"]}
+    if not peers:
+        reason = "it knows no other cluster; check its access to the broker"
+        judge.inconclusive(_without_namespace(gateway), reason)
+
+    for peer in sorted(peers):
+        connection = connections.get(peer) or {"status": "missing"}
+        if peer in connections:
+            reason = redact_text(connection.get("statusMessage"))
+        elif peer in with_endpoint:
+            reason = "the gateway has no connection to it"
+        else:
+            reason = "that cluster has no active gateway"
+
+        subject = ObjectRef.for_name(f"connection to cluster {peer}")
+        is_connected = connection["status"] == "connected"
+        if is_connected and not connection.get("latencyRTT"):
+            reason = "no health check tests it; set connectionHealthCheck.enabled in both clusters"
+            judge.inconclusive(subject, reason)
+        else:
             state = f"{connection['status']}: {reason}".removesuffix(": ")
-            if connection["status"] == "connected" and not connection.get("latencyRTT"):
-                judge.inconclusive(
-                    subject,
-                    "no health check tests it; set connectionHealthCheck.enabled in both clusters",
-                )
-            else:
-                judge.that(
-                    connection["status"] == "connected", subject, seen=state, code="not-connected"
-                )
+            judge.that(is_connected, subject, seen=state, code="not-connected")
+
+
+def _cluster_ids(scope: Scope, kind: str, namespace: str) -> set[str]:
+    return {obj["spec"]["cluster_id"] for obj in scope.by_name(GROUP, kind, namespace).values()}
 
 
 @resource_check(
@@ -197,6 +201,9 @@ def check_connections(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("submariner-misconfigured", "hygiene", "{object} {is|are} misconfigured")],
 )
 def check_settings(submariner: Object) -> Iterator[Problem]:
+    """The check fails if `clusterCIDR`, `serviceCIDR` or `globalCIDR` is not a CIDR or overlaps
+    another of them, if `connectionHealthCheck.enabled` is false, or if `brokerK8sInsecure` is set.
+    """
     spec = submariner["spec"]
     keys = ("clusterCIDR", "serviceCIDR", "globalCIDR")
     ranges = {key: AddressRange("pods", spec[key], key) for key in keys if spec.get(key)}
@@ -240,6 +247,9 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
     causes=[Cause("submariner-misconfigured")],
 )
 def check_broker(broker: Object) -> Iterator[Problem]:
+    """With Globalnet enabled, `globalnetCIDRRange` must be a CIDR with at least twice as many
+    addresses as `defaultGlobalnetClusterSize`.
+    """
     spec = broker.get("spec") or {}
     text = spec.get("globalnetCIDRRange") or GLOBALNET_RANGE
     size = spec.get("defaultGlobalnetClusterSize") or 65536

@@ -17,18 +17,20 @@ def _internal_imports(
 ) -> Iterator[str]:
     """Yields the copies that Submariner keeps in its own namespaces: NAME-NAMESPACE-CLUSTER for each export, and
     NAME-NAMESPACE for the broker."""
-    copies = {
-        (namespace, f"{name}-{namespace}")
-        for namespace, name in (key.split("/") for key in services)
-    }
+    prefixes = set()
+    for key in services:
+        home, name = key.split("/")
+        prefixes.add((home, f"{name}-{home}-"))
+
     for key, service_import in imports.items():
         namespace, name = key.split("/")
+        is_named_as_copy = any(
+            namespace != home and f"{name}-".startswith(prefix) for home, prefix in prefixes
+        )
         markers = {**annotations_of(service_import), **labels_of(service_import)}
         source = "/".join(markers.get(marker, "") for marker in SOURCE)
-        is_copy = any(
-            namespace != home and f"{name}-".startswith(f"{copy}-") for home, copy in copies
-        )
-        if is_copy or source not in {"/", key}:
+        has_other_source = source not in {"/", key}
+        if is_named_as_copy or has_other_source:
             yield key
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from functools import partial
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
-from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
@@ -37,9 +36,14 @@ _check = partial(resource_check, api_version=API, kind=KIND, controls=controls.N
     ],
 )
 def check_spec(tenant: Object) -> Iterator[Problem]:
-    """The check finds invalid amounts and fields that contradict each other, also in `k8sha lint`.
+    """The check reads every Tenant of a cluster, and needs no tenancy model. Like `k8sha lint`, it
+    finds:
 
-    The check reads every Tenant of a cluster, and needs no tenancy model.
+    - a missing quota, or an amount that is not a quantity;
+    - `allowedNamespaces` without isolation;
+    - a user with several roles;
+    - `allowPrivileged` that contradicts the Pod Security level;
+    - an allowed registry without a final slash, which also admits longer names.
     """
     spec = normalized(tenant, ()).get("spec") or {}
     field = "spec.resourceQuota" if has_handbook_schema(tenant) else "spec.quota"
@@ -50,12 +54,8 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
     for name, amount in (spec.get("quota") or {}).items():
         if not is_quantity(amount):
             message = f"its quota of {name} is {amount!r}, which is not a quantity"
-            yield Problem(
-                message,
-                f"invalid-quantity:{name}",
-                field,
-                remedy="write an amount such as 500m or 200Gi",
-            )
+            remedy = "write an amount such as 500m or 200Gi"
+            yield Problem(message, f"invalid-quantity:{name}", field, remedy=remedy)
 
     networking = spec.get("networking") or {}
     if networking.get("allowedNamespaces") and not networking.get("isolation", True):
@@ -63,18 +63,23 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
         remedy = "first list every namespace that its pods exchange traffic with, then set isolation: true"
         yield Problem(message, "not-isolated", "spec.networking", remedy=remedy)
 
-    roles = grouped(
-        (user["name"], role) for role, users in (spec.get("users") or {}).items() for user in users
-    )
-    for name in (name for name in roles if len(set(roles[name])) > 1):
-        message = (
-            f"{name} has the roles {' and '.join(roles[name])}, and gets the permissions of both"
-        )
-        yield Problem(
-            message, f"several-roles:{name}", "spec.users", remedy="keep one role for each user"
-        )
-
+    yield from _several_roles(spec.get("users") or {})
     yield from _security(value_at(tenant, "spec.security") or {})
+
+
+def _several_roles(users_by_role: Object) -> Iterator[Problem]:
+    roles_by_user: dict[str, list[str]] = {}
+    for role, users in users_by_role.items():
+        for user in users:
+            roles_by_user.setdefault(user["name"], []).append(role)
+
+    for name, roles in roles_by_user.items():
+        if len(set(roles)) > 1:
+            message = (
+                f"{name} has the roles {' and '.join(roles)}, and gets the permissions of both"
+            )
+            remedy = "keep one role for each user"
+            yield Problem(message, f"several-roles:{name}", "spec.users", remedy=remedy)
 
 
 def _security(security: Object) -> Iterator[Problem]:
@@ -107,7 +112,10 @@ def _security(security: Object) -> Iterator[Problem]:
     ],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
-    """The check reads every Tenant of a cluster, and needs no tenancy model."""
+    """The check reads every Tenant of a cluster, and needs no tenancy model. The phase must be
+    `Ready`, and the usage in the status must not exceed the quota. A Tenant that is being deleted
+    is not evaluated.
+    """
     if is_being_deleted(tenant):
         raise NotEvaluated("it is being deleted")
 

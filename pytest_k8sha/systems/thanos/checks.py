@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     causes=[Cause("thanos-ruler-idle", "broken", "{object} {evaluates|evaluate} no rules")],
 )
 def check_ruler(ruler: Object) -> Iterator[Problem]:
+    """The check fails if a ThanosRuler has neither `queryEndpoints` nor `queryConfig`, or has no
+    `ruleSelector`.
+    """
     spec = ruler.get("spec") or {}
     if not spec.get("queryEndpoints") and not spec.get("queryConfig"):
         message = "it has neither queryEndpoints nor queryConfig, so the operator creates no pods"

@@ -93,133 +93,151 @@ def _mistakes(container: Container) -> Iterator[Finding]:
 
 
 def _query(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
-    names = {flag.name for flag in flags}
-    pod = container.pod
-    removed = next((flag for flag in flags if flag.name in REMOVED), None)
-    if removed:
-        message = f"Thanos v0.38 removed --{removed.name}"
-        remedy = f"write --{REMOVED[removed.name]}"
-        if container.version >= REMOVED_IN:
-            yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy)
-        elif container.version >= (0, 24) or not container.version:
-            # older versions lack the replacement.
-            message += ": an upgrade will fail"
-            yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy, "warning")
+    """Yields the mistakes in the flags of ``thanos query``."""
+    yield from _removed_flag(container, flags)
 
-    endpoints = [
-        flag
-        for flag in flags
-        if flag.name in {"store", "store-strict", "endpoint", "endpoint-strict"}
-    ]
-    if not endpoints and not any(
-        name.startswith(("endpoint-group", "endpoint.sd", "store.sd-f")) for name in names
-    ):
-        yield INCOMPLETE.failed(
-            "no-endpoints", at, "it has no endpoint, so every query is empty", "add --endpoint"
-        )
+    names = {flag.name for flag in flags}
+    endpoint_flags = {"store", "store-strict", "endpoint", "endpoint-strict"}
+    endpoints = [flag for flag in flags if flag.name in endpoint_flags]
+    other_sources = ("endpoint-group", "endpoint.sd", "store.sd-f")
+    if not endpoints and not any(name.startswith(other_sources) for name in names):
+        message = "it has no endpoint, so every query is empty"
+        yield INCOMPLETE.failed("no-endpoints", at, message, "add --endpoint")
 
     for flag in endpoints:
-        if flag.value.startswith(("http://", "https://")):
-            message = f"--{flag.name} takes a gRPC address, not a URL"
-            remedy = "write HOST:PORT; the usual port is 10901"
-            yield INCOMPLETE.failed("endpoint-is-url", flag.at, message, remedy, "error")
-        elif flag.name.endswith("strict") and re.match(r"dns\w*\+", flag.value):
-            message = f"--{flag.name} does not support DNS discovery"
-            remedy = "write HOST:PORT, or use --endpoint"
-            yield DOES_NOT_START.failed("strict-with-discovery", flag.at, message, remedy)
-        elif host := OTHER_CLUSTER.search(flag.value):
-            message = f"Kubernetes does not resolve {host[0]}; it needs a DNS zone of your own"
-            yield INCOMPLETE.failed(
-                "unresolvable-address", flag.at, message, "use an address that its cluster exposes"
-            )
-        elif address := _SERVICE.fullmatch(flag.value):
-            service = pod.scope.by_name("", "Service", address[2] or pod.namespace).get(address[1])
-            if (
-                service
-                and sum(other.replicas for other in pod.scope.pods if other.is_selected_by(service))
-                > 1
-            ):
-                message = f"it connects to only one of the pods of Service {address[1]}"
-                remedy = f"make the Service headless, and write --endpoint=dns+{flag.value}"
-                yield INCOMPLETE.failed("one-pod-of-service", flag.at, message, remedy)
+        yield from _endpoint_mistakes(container, flag)
 
     if len(endpoints) > 1 and "no-query.partial-response" not in names:
         message = "when an endpoint is lost, queries succeed without its data"
         remedy = "alert on absent(up{cluster=…}) for each cluster, in a group with partial_response_strategy: warn"
         yield INCOMPLETE.failed("partial-response", at, message, remedy, "note")
 
-    replica_labels = {
-        label
-        for flag in flags
-        if flag.name == "query.replica-label"
-        for label in flag.value.split(",")
-    }
-    for source in (
-        each
-        for other in pod.scope.pods
-        if other.namespace == pod.namespace
-        for each in other.containers
-    ):
-        labels = sorted(_labels_per_pod(source) - replica_labels)
-        if labels and "$" not in "".join(replica_labels):
-            message = f"it does not merge the replicas of {source.pod.name} by {', '.join(labels)}, so sums count each"
-            remedy = f"add {' '.join(f'--query.replica-label={label}' for label in labels)}"
-            yield INCOMPLETE.failed("replica-label", at, message, remedy)
+    replica_labels: set[str] = set()
+    for flag in flags:
+        if flag.name == "query.replica-label":
+            replica_labels.update(flag.value.split(","))
+    yield from _unmerged_components(container, replica_labels, at)
+    yield from _unmerged_servers(container, replica_labels, at)
 
-    for server in pod.scope.objects(GROUP, "Prometheus"):
-        label = value_at(server, "spec.replicaExternalLabelName")
+
+def _removed_flag(container: Container, flags: list[Setting]) -> Iterator[Finding]:
+    removed = next((flag for flag in flags if flag.name in REMOVED), None)
+    if not removed:
+        return
+
+    message = f"Thanos v0.38 removed --{removed.name}"
+    remedy = f"write --{REMOVED[removed.name]}"
+    if container.version >= REMOVED_IN:
+        yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy)
+    elif container.version >= (0, 24) or not container.version:
+        # Older versions lack the replacement.
+        message = f"{message}: an upgrade will fail"
+        yield DOES_NOT_START.failed("removed-flag", removed.at, message, remedy, "warning")
+
+
+def _endpoint_mistakes(container: Container, flag: Setting) -> Iterator[Finding]:
+    """Yields at most one mistake in the address of an endpoint."""
+    foreign_host = OTHER_CLUSTER.search(flag.value)
+    address = _SERVICE.fullmatch(flag.value)
+    if flag.value.startswith(("http://", "https://")):
+        message = f"--{flag.name} takes a gRPC address, not a URL"
+        remedy = "write HOST:PORT; the usual port is 10901"
+        yield INCOMPLETE.failed("endpoint-is-url", flag.at, message, remedy, "error")
+    elif flag.name.endswith("strict") and re.match(r"dns\w*\+", flag.value):
+        message = f"--{flag.name} does not support DNS discovery"
+        remedy = "write HOST:PORT, or use --endpoint"
+        yield DOES_NOT_START.failed("strict-with-discovery", flag.at, message, remedy)
+    elif foreign_host:
+        message = f"Kubernetes does not resolve {foreign_host[0]}; it needs a DNS zone of your own"
+        remedy = "use an address that its cluster exposes"
+        yield INCOMPLETE.failed("unresolvable-address", flag.at, message, remedy)
+    elif address:
+        scope = container.pod.scope
+        name = address[1]
+        namespace = address[2] or container.pod.namespace
+        service = scope.by_name("", "Service", namespace).get(name)
+        if service and sum(pod.replicas for pod in scope.pods if pod.is_selected_by(service)) > 1:
+            message = f"it connects to only one of the pods of Service {name}"
+            remedy = f"make the Service headless, and write --endpoint=dns+{flag.value}"
+            yield INCOMPLETE.failed("one-pod-of-service", flag.at, message, remedy)
+
+
+def _unmerged_components(
+    query: Container, replica_labels: set[str], at: FieldPath
+) -> Iterator[Finding]:
+    """Reports each Receive or Ruler in the namespace whose replicas differ in a label that is not merged."""
+    has_variable = any("$" in label for label in replica_labels)  # it may stand for any label
+    neighbors = [pod for pod in query.pod.scope.pods if pod.namespace == query.pod.namespace]
+    for pod in neighbors:
+        for source in pod.containers:
+            labels = sorted(_labels_per_pod(source) - replica_labels)
+            if labels and not has_variable:
+                message = f"it does not merge the replicas of {pod.name} by {', '.join(labels)}, so sums count each"
+                options = " ".join(f"--query.replica-label={label}" for label in labels)
+                yield INCOMPLETE.failed("replica-label", at, message, f"add {options}")
+
+
+def _unmerged_servers(
+    query: Container, replica_labels: set[str], at: FieldPath
+) -> Iterator[Finding]:
+    """Reports each replicated Prometheus with a sidecar whose replica label is not merged."""
+    for server in query.pod.scope.objects(GROUP, "Prometheus"):
+        configured = value_at(server, "spec.replicaExternalLabelName")
+        label = "prometheus_replica" if configured is None else str(configured)
         replicas = value_at(server, "spec.replicas")
-        label = "prometheus_replica" if label is None else str(label)
-        has_sidecars = (
-            value_at(server, "spec.thanos") is not None
-            and isinstance(replicas, int)
-            and replicas > 1
-        )
-        if has_sidecars and label and label not in replica_labels:
+        is_replicated = isinstance(replicas, int) and replicas > 1
+        has_sidecar = value_at(server, "spec.thanos") is not None
+        if is_replicated and has_sidecar and label and label not in replica_labels:
             message = f"it does not merge the replicas of Prometheus {server['metadata']['name']}, so sums count each"
-            yield INCOMPLETE.failed(
-                "replica-label", at, message, f"add --query.replica-label={label}"
-            )
+            remedy = f"add --query.replica-label={label}"
+            yield INCOMPLETE.failed("replica-label", at, message, remedy)
 
 
 def _labels_per_pod(container: Container) -> set[str]:
-    """Returns the external labels that tell the copies of a series apart. Without replication, Receive has no copies.
-    A router, which sets the factor for its ingesters, stores nothing."""
-    command, flags = (
-        _command_line(container) if container.repository in _IMAGE.repositories else ("", [])
-    )
+    """Returns the external labels that tell the copies of a series apart."""
+    if container.repository not in _IMAGE.repositories:
+        return set()
+
+    command, flags = _command_line(container)
     if container.pod.replicas <= 1 or command not in {"receive", "rule"}:
         return set()
-    if command == "receive":
-        arguments = " ".join(
-            " ".join(c.argv) for pod in container.pod.scope.pods for c in pod.containers
-        )
-        names = {flag.name for flag in flags}
-        is_router = (
-            any(n.startswith("receive.hashrings") for n in names)
-            and "receive.local-endpoint" not in names
-        )
-        if is_router or not re.search(r"--receive\.replication-factor[= ][2-9]", arguments):
-            return set()
+    if command == "receive" and not _stores_copies(container, flags):
+        return set()
 
-    variables = [
-        n
-        for n, v in container.env.items()
-        if value_at(v, "valueFrom.fieldRef.fieldPath") == "metadata.name"
-    ]
-    labels = [flag.value for flag in flags if flag.name == "label"]
-    return {
-        label.partition("=")[0]
-        for label in labels
-        if any(f"$({name})" in label for name in variables)
-    }
+    pod_names = []
+    for name, variable in container.env.items():
+        if value_at(variable, "valueFrom.fieldRef.fieldPath") == "metadata.name":
+            pod_names.append(f"$({name})")
+
+    labels = set()
+    for flag in flags:
+        if flag.name == "label" and any(reference in flag.value for reference in pod_names):
+            labels.add(flag.value.partition("=")[0])
+    return labels
+
+
+def _stores_copies(receive: Container, flags: list[Setting]) -> bool:
+    """Whether several pods of a Receive store the same series."""
+    names = {flag.name for flag in flags}
+    has_hashring = any(name.startswith("receive.hashrings") for name in names)
+    if has_hashring and "receive.local-endpoint" not in names:
+        return False  # a router stores nothing
+
+    # A router sets the factor for its ingesters, so the flag may be in another pod.
+    arguments: list[str] = []
+    for pod in receive.pod.scope.pods:
+        arguments.extend(" ".join(container.argv) for container in pod.containers)
+    return bool(re.search(r"--receive\.replication-factor[= ][2-9]", " ".join(arguments)))
 
 
 def _seconds(period: str) -> float:
-    in_days = re.sub(
-        r"(\d{1,9})([wy])", lambda m: f"{int(m[1]) * (7 if m[2] == 'w' else 365)}d", period
-    )
-    return durations.seconds(in_days) or 0
+    """Returns the length of a period that may have weeks and years; 0 if it is invalid."""
+
+    def in_days(match: re.Match[str]) -> str:
+        days_per_unit = 7 if match[2] == "w" else 365
+        return f"{int(match[1]) * days_per_unit}d"
+
+    return durations.seconds(re.sub(r"(\d{1,9})([wy])", in_days, period)) or 0
 
 
 def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:

@@ -41,19 +41,21 @@ def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
 
 
 def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
-    """Traefik makes one attempt, unless a Middleware of the Ingress or of its entry point sets more."""
+    """Judges the retries of an Ingress.
+
+    Traefik makes one attempt, unless a Middleware of the Ingress or of its entry point sets more.
+    """
     if controller_of(ingress, controllers.kinds) != TRAEFIK:
         return None
 
-    annotations = annotations_of(ingress)
     middlewares = controllers.middlewares
-    referenced = [
-        middlewares.get(name.strip()) or {}
-        for name in str(annotations.get(MIDDLEWARES, "")).split(",")
-    ]
-    rules = [
-        rule for middleware in referenced if (rule := (middleware.get("spec") or {}).get("retry"))
-    ]
+    rules = []
+    for name in str(annotations_of(ingress).get(MIDDLEWARES, "")).split(","):
+        middleware = middlewares.get(name.strip()) or {}
+        rule = (middleware.get("spec") or {}).get("retry")
+        if rule:
+            rules.append(rule)
+
     # Without `status` Traefik retries only unsent requests (`pkg/middlewares/retry/retry.go`).
     repeats_writes = any(
         rule.get("retryNonIdempotentMethod") and rule.get("status") for rule in rules
@@ -62,26 +64,23 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
         int(rule.get("attempts") or 0) > 1 and not rule.get("disableRetryOnNetworkError")
         for rule in rules
     )
-    if not (repeats_writes or retries):
-        observation = f"its annotation {MIDDLEWARES} names no readable Middleware with spec.retry.attempts of 2 or more"
-        return Finding.inconclusive(
-            ingress, f"{observation}; whether its entry point has one is not known"
-        )
-
-    observation = "a Middleware retries"
     if repeats_writes:
         observation = "a POST whose response status is listed in spec.retry is sent twice"
+    elif retries:
+        observation = "a Middleware retries"
+    else:
+        observation = f"its annotation {MIDDLEWARES} names no readable Middleware with spec.retry.attempts of 2 or more"
+        reason = f"{observation}; whether its entry point has one is not known"
+        return Finding.inconclusive(ingress, reason)
 
-    remedy = "remove retryNonIdempotentMethod from spec.retry of its Middleware"
-    code = "retries-non-idempotent"
     return Finding.that(
         not repeats_writes,
         ingress,
         observation,
         rule=RULE,
-        remedy=remedy,
+        remedy="remove retryNonIdempotentMethod from spec.retry of its Middleware",
         field="metadata.annotations",
-        code=code,
+        code="retries-non-idempotent",
     )
 
 

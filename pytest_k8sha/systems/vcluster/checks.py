@@ -90,6 +90,10 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
 
     vcluster has no API group, so it is recognized in the list of Services. The values are read from
     the Secret `vc-config-NAME`.
+
+    The result is inconclusive if the values cannot be read, as before vcluster 0.20, or if the
+    NetworkPolicies leave a gap that network policies of other kinds may close. A vcluster with
+    private nodes is skipped.
     """
     for namespace, name in _vclusters(cluster):
         subject = _ref(namespace, name)
@@ -175,10 +179,13 @@ def check_control_plane(judge: Judge, cluster: Cluster) -> None:
     """The check fails for a vcluster if:
 
     - its control plane has one replica;
-    - its etcd has fewer than three members or no volume;
+    - its etcd has fewer than three members, or keeps its data in an `emptyDir`;
     - the host's NetworkPolicies block the host's API, the guest's API or the guest's DNS;
     - its control plane or etcd is older than five minutes, and has too few ready replicas to lose
       one.
+
+    A blocked connection is inconclusive if network policies of other kinds apply too. A paused
+    vcluster is skipped.
     """
     for namespace, name in _vclusters(cluster):
         subject = _ref(namespace, name)

@@ -42,21 +42,7 @@ class HostNetwork:
 
     def blocked(self) -> Iterator[Gap]:
         """Yields the connections that the vcluster needs and does not get."""
-        isolating = [
-            p for p in self.policies if selects(p, self.control_plane) and "Egress" in p.directions
-        ]
-        rules = [rule for policy in isolating for rule in policy.rules("Egress")]
-        by_address = [
-            rule for rule in rules if not rule.peers or any(peer.ip_block for peer in rule.peers)
-        ]
-        ports = (443, 6443, 8443)
-        if isolating and not any(
-            not rule.ports
-            or any(
-                is_port(entry, self.workload, "TCP", port) for entry in rule.ports for port in ports
-            )
-            for rule in by_address
-        ):
+        if not self._may_reach_host_api():
             yield Gap(
                 "host-api-blocked",
                 "the control plane cannot reach the host's API server, which is not on the pod network, so that no "
@@ -65,17 +51,33 @@ class HostNetwork:
             )
 
         if not evaluate(self.policies, self.workload, self.control_plane, "TCP", API_PORT):
+            message = "the guest's pods cannot reach the guest's API server"
             remedy = f"allow TCP {API_PORT} from the pods with {MANAGED_BY}={self.name} to the control plane"
-            yield Gap(
-                "guest-api-blocked", "the guest's pods cannot reach the guest's API server", remedy
-            )
+            yield Gap("guest-api-blocked", message, remedy)
 
         servers = (self.dns, self.control_plane)
         if not any(evaluate(self.policies, self.workload, dns, "UDP", DNS_PORT) for dns in servers):
             message = f"the guest's pods cannot reach the guest's DNS server, which listens on {DNS_PORT} and not on 53"
-            yield Gap(
-                "guest-dns-blocked", message, f"allow UDP and TCP {DNS_PORT} among the guest's pods"
-            )
+            remedy = f"allow UDP and TCP {DNS_PORT} among the guest's pods"
+            yield Gap("guest-dns-blocked", message, remedy)
+
+    def _may_reach_host_api(self) -> bool:
+        """Whether the control plane may connect to some address on a usual port of an API server."""
+        selecting = [policy for policy in self.policies if selects(policy, self.control_plane)]
+        isolating = [policy for policy in selecting if "Egress" in policy.directions]
+        if not isolating:
+            return True
+
+        rules = [rule for policy in isolating for rule in policy.rules("Egress")]
+        for rule in rules:
+            if rule.peers and not any(peer.ip_block for peer in rule.peers):
+                continue  # selectors match only pods
+            if not rule.ports:
+                return True
+            for entry in rule.ports:
+                if any(is_port(entry, self.workload, "TCP", port) for port in (443, 6443, 8443)):
+                    return True
+        return False
 
     def open(self) -> Iterator[Gap]:
         """Yields the directions in which the guest's pods are not isolated from other namespaces."""

@@ -47,20 +47,11 @@ _POLICIES = ("networking.k8s.io", "NetworkPolicy")
 @lint_rule(IGNORED, values.INVALID, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
     """Finds settings that are named like vcluster's configuration, but are not files, and are not used by a pod."""
-    data = config_map.get("data") or {}
-    name = name_of(config_map)
-    if (
-        not re.fullmatch(r"vcluster-(.*-)?config", name)
-        or any(
-            "." in key or values.TOP_KEY.match(text) or values.are_in(text)
-            for key, text in data.items()
-        )
-        or any(name in str(pod.spec) for pod in scope.pods)
-    ):
+    if not _is_stray_config(config_map, scope):
         return
 
     has_settings = False
-    for key, text in data.items():
+    for key, text in (config_map.get("data") or {}).items():
         documents, errors = tree.parse(text)
         if not (documents and documents[0].root.entries):
             continue
@@ -70,23 +61,36 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
         has_settings = True
         for error in errors:
             if not error.fatal:
-                # That line is within the text.
+                # That line is counted within the text, not within the file.
                 message = re.sub(r" \(first on line \d+\)", "", error.message)
                 yield TWICE.failed("duplicate-key", location.at_line(error.line - 1), message)
 
-        lists = [(root.get(side), side == "toHost") for side in ("toHost", "fromHost")]
-        for m in (
-            m for node, out in lists if node for m in values.service_mappings(node, to_host=out)
-        ):
-            node = source_of(m).find(root)
-            yield moved(m, location.at_line(node.key_place[0] - 1), f"{node.field}: ")
+        for side in ("toHost", "fromHost"):
+            entries = root.get(side)
+            if not entries:
+                continue
+            for mapping in values.service_mappings(entries, to_host=side == "toHost"):
+                node = source_of(mapping).find(root)
+                yield moved(mapping, location.at_line(node.key_place[0] - 1), f"{node.field}: ")
 
     if has_settings:
         message = "vcluster reads no ConfigMap, these are not its values, and no pod in the manifests mounts them"
         remedy = "write the settings in vcluster.yaml, under networking and sync"
-        yield IGNORED.failed(
-            "settings-not-read", at(config_map, "data"), message, remedy, "warning"
-        )
+        location = at(config_map, "data")
+        yield IGNORED.failed("settings-not-read", location, message, remedy, "warning")
+
+
+def _is_stray_config(config_map: Object, scope: Scope) -> bool:
+    name = name_of(config_map)
+    if not re.fullmatch(r"vcluster-(.*-)?config", name):
+        return False
+
+    for key, text in (config_map.get("data") or {}).items():
+        is_file = "." in key
+        if is_file or values.TOP_KEY.match(text) or values.are_in(text):
+            return False
+
+    return not any(name in str(pod.spec) for pod in scope.pods)
 
 
 def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
@@ -177,12 +181,10 @@ def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
         return
 
     yield from _wrong_app(monitor, "spec.selector", scope)
-    services = scope.objects("", "Service")
-    names = {
-        "https",
-        "kubelet",
-        *(p.get("name") for s in services for p in value_at(s, "spec.ports") or []),
-    }
+    names = {"https", "kubelet"}
+    for service in scope.objects("", "Service"):
+        names.update(port.get("name") for port in value_at(service, "spec.ports") or [])
+
     remedy = "let the chart create the monitor, with controlPlane.serviceMonitor.enabled: true"
     for index, endpoint in enumerate(value_at(monitor, "spec.endpoints") or []):
         location = FieldPath(monitor, ("spec", "endpoints", index, "port"))

@@ -82,7 +82,11 @@ def _keys(layout: str) -> dict[str, dict[str, str]]:
 
 def find(root: Node, paths: str) -> Node | None:
     """Returns the first value that is set at one of the paths, which are separated by spaces."""
-    return next((node for path in paths.split() if (node := root.get(*path.split(".")))), None)
+    for path in paths.split():
+        node = root.get(*path.split("."))
+        if node:
+            return node
+    return None
 
 
 def _at(node: Node) -> FieldPath:
@@ -129,49 +133,45 @@ def mistakes(root: Node) -> Iterator[Finding]:
 
 
 def _unknown_keys(parent: Node, layout: str) -> Iterator[Finding]:
+    """Yields the unknown keys, removed keys and values of a wrong type below a node."""
     allowed = _keys(layout).get(parent.field)
+    if not allowed:
+        return
+
     other = _keys("legacy" if layout == "current" else "current")
-    for name, node in parent.entries.items() if allowed else ():
-        entry = (allowed or {}).get(name, "")
+    for name, node in parent.entries.items():
+        entry = allowed.get(name, "")
         expected = {"?": bool, "#": int}.get(entry[-1:])
+        has_other_type = node.value is not None and type(node.value) is not expected
         if not entry:
-            near = next(
-                iter(get_close_matches(name[:80], list(allowed or ()), n=1, cutoff=0.8)), None
-            )
+            matches = get_close_matches(name[:80], list(allowed), n=1, cutoff=0.8)
+            near = matches[0] if matches else None
             yield _unknown_key(node, layout, near, in_other=name in other.get(parent.field, {}))
         elif entry.startswith("-"):
+            message = "vcluster 0.36 rejects it"
             remedy = (
                 "remove the key before you upgrade; vcluster's release notes name its replacement"
             )
-            yield INVALID.failed(
-                f"removed-key:{node.field}",
-                _at(node),
-                "vcluster 0.36 rejects it",
-                remedy,
-                "warning",
-            )
-        elif (
-            expected
-            and node.value is not None
-            and type(node.value) is not expected
-            and "$" not in node.raw
-        ):
+            yield INVALID.failed(f"removed-key:{node.field}", _at(node), message, remedy, "warning")
+        elif expected and has_other_type and "$" not in node.raw:
             kind = "true or false" if expected is bool else "an integer"
             message = f"expected {kind}, got {describe_type(node)}"
-            yield INVALID.failed(
-                f"wrong-type:{node.field}", _at(node), message, f"write {kind}, without quotes"
-            )
-        elif (
-            node.field in _keys(layout)
-            and (text := node.text())
-            and "$" not in text
-            and "{{" not in text
-        ):
+            remedy = f"write {kind}, without quotes"
+            yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, remedy)
+        elif node.field in _keys(layout) and _is_literal_text(node):
             message = "expected a mapping, got a string"
             remedy = "write KEY: VALUE, with a plain space after the colon"
             yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, remedy)
         else:
             yield from _unknown_keys(node, layout)
+
+
+def _is_literal_text(node: Node) -> bool:
+    """Whether a node is a string without a variable or a template."""
+    text = node.text()
+    if not text:
+        return False
+    return "$" not in text and "{{" not in text
 
 
 def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -> Finding:
@@ -200,12 +200,11 @@ def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -
 
 
 def _current(root: Node) -> Iterator[Finding]:
-    enabled = (switched_on(root, f"controlPlane.backingStore.{store}.enabled") for store in _STORES)
-    stores = [store for store in enabled if store]
+    """Yields the settings that contradict each other in the current layout of the values."""
+    stores = _enabled(root, [f"controlPlane.backingStore.{store}" for store in _STORES])
     if len(stores) > 1:
-        yield INVALID.failed(
-            "several-stores", _at(stores[1]), f"{stores[0].field} is set too", "enable only one"
-        )
+        message = f"{stores[0].field} is set too"
+        yield INVALID.failed("several-stores", _at(stores[1]), message, "enable only one")
 
     replicas = find(root, "controlPlane.statefulSet.highAvailability.replicas")
     uses_sqlite = all("database.embedded" in store.field for store in stores)
@@ -220,28 +219,28 @@ def _current(root: Node) -> Iterator[Finding]:
         inward = switched_on(root, f"sync.fromHost.{kind}.enabled")
         if inward and switched_on(root, f"sync.toHost.{kind}.enabled"):
             message = f"vcluster does not start if it syncs {kind} in both directions"
-            yield INVALID.failed(
-                f"both-directions:{kind}", _at(inward), message, f"disable sync.toHost.{kind}"
-            )
+            remedy = f"disable sync.toHost.{kind}"
+            yield INVALID.failed(f"both-directions:{kind}", _at(inward), message, remedy)
 
-    schedulers = ("controlPlane.advanced.virtualScheduler", "controlPlane.distro.k8s.scheduler")
-    scheduler = next(
-        filter(None, (switched_on(root, f"{path}.enabled") for path in schedulers)), None
-    )
-    if scheduler and not any(
-        switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")
-    ):
+    paths = ["controlPlane.advanced.virtualScheduler", "controlPlane.distro.k8s.scheduler"]
+    schedulers = _enabled(root, paths)
+    if schedulers and not _enabled(root, ["sync.fromHost.nodes", "privateNodes"]):
         message = "the scheduler needs the host's nodes"
         remedy = "set sync.fromHost.nodes.enabled: true"
-        yield INVALID.failed("scheduler-without-nodes", _at(scheduler), message, remedy, "warning")
+        location = _at(schedulers[0])
+        yield INVALID.failed("scheduler-without-nodes", location, message, remedy, "warning")
 
     secrets = find(root, "exportKubeConfig.additionalSecrets")
-    if secrets and root.text("exportKubeConfig", "secret", "name"):
-        for secret in secrets.members[:1]:
-            remedy = "move exportKubeConfig.secret into this list"
-            yield INVALID.failed(
-                "two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy
-            )
+    if secrets and secrets.members and root.text("exportKubeConfig", "secret", "name"):
+        message = "exportKubeConfig.secret is set too"
+        remedy = "move exportKubeConfig.secret into this list"
+        yield INVALID.failed("two-exports", _at(secrets.members[0]), message, remedy)
+
+
+def _enabled(root: Node, features: list[str]) -> list[Node]:
+    """Returns the key ``enabled`` of each of the features that is switched on."""
+    switches = [switched_on(root, f"{feature}.enabled") for feature in features]
+    return [switch for switch in switches if switch]
 
 
 def _legacy(root: Node) -> Iterator[Finding]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -325,98 +325,119 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     """Checks that an active Schedule fully backs up each namespace of the plan, and that its newest completed backup is
     recent and is retained for as long as the plan requires."""
     schedules = cluster.resource(API, "Schedule").list(plan.namespace)
-    completed_backups = _local_backups(cluster, plan)
-    last: dict[str, float] = {}
+    completed = _local_backups(cluster, plan)
     omissions = omissions_of(judge, cluster, schedules, plan)
     namespaces = cluster.resource("v1", "Namespace").list()
-    excluded_namespaces = {
-        name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"
-    }
-    for space in plan.namespaces:
-        subject = f"namespace {space}"
-        namespace = ObjectRef.for_namespace(space)
-        label = (
-            f"excludes it because of its label {LEFT_OUT}" if space in excluded_namespaces else ""
-        )
-        matching = {
-            name_of(each): inactive_reason(each)
-            for each in schedules
-            if includes(template_of(each), space)
-        }
-        problems = {
-            name: why or label or omissions.get((name, space), "") for name, why in matching.items()
-        }
-        active = {name for name, why in problems.items() if not why}
-        if not judge.that(
+    excluded = {name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"}
+
+    last_starts: dict[str, float] = {}
+    for namespace in plan.namespaces:
+        is_excluded = namespace in excluded
+        exclusion = f"excludes it because of its label {LEFT_OUT}" if is_excluded else ""
+        problems = {}
+        for schedule in schedules:
+            if includes(template_of(schedule), namespace):
+                name = name_of(schedule)
+                omission = omissions.get((name, namespace), "")
+                problems[name] = inactive_reason(schedule) or exclusion or omission
+        active = {name for name, problem in problems.items() if not problem}
+
+        fix = None
+        if not active and not is_excluded:
+            fix = resume(cluster, schedules, plan, namespace)
+
+        is_scheduled = judge.that(
             bool(active),
-            f"{subject}: schedule",
-            seen=", ".join(sorted(active))
-            or "; ".join(f"{name} {why}" for name, why in problems.items())
-            or f"none of {len(schedules)} includes it",
+            f"namespace {namespace}: schedule",
+            seen=_describe_schedules(active, problems, len(schedules)),
             remedy="create a Schedule that includes the whole namespace, or resume the existing one",
-            name=subject,
+            name=f"namespace {namespace}",
             code="no-schedule",
-            fix=None if active or label else resume(cluster, schedules, plan, space),
-            about=namespace,
-        ):
-            continue
-
-        # With several schedules, one may provide the frequency and another the retention.
-        newest: dict[str, dict[str, Any]] = {}
-        for backup in sorted(
-            completed_backups, key=lambda b: seconds_of(b["status"]["startTimestamp"])
-        ):
-            name = labels_of(backup).get(SCHEDULE, "")
-            # The namespace may have been added recently.
-            if name in active and includes(backup["spec"], space):
-                newest[name] = backup
-
-        if not newest:
-            title = f"{subject}: backups"
-            problem = "the schedule has no completed backup"
-            remedy = "read Velero's log"
-            judge.failed(
-                title,
-                seen=problem,
-                remedy=remedy,
-                name=subject,
-                code="no-completed-backup",
-                about=namespace,
-            )
-            continue
-
-        last[space] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
-        kept = max(float(duration(b["spec"].get("ttl") or "0s")) for b in newest.values())
-        title = f"{subject}: kept"
-        is_enough = kept >= plan.store.retention
-        days = f"{kept / DAY:.1f} days, {plan.store.retention / DAY:g} days are required"
-        remedy = "give the template of the schedule a longer ttl"
-        judge.that(
-            is_enough,
-            title,
-            seen=days,
-            remedy=remedy,
-            name=subject,
-            code="short-retention",
-            about=namespace,
+            fix=fix,
+            about=ObjectRef.for_namespace(namespace),
         )
+        if not is_scheduled:
+            continue
 
-    if last and (now := clock(judge, cluster, plan)):
-        for space, start in last.items():
-            subject = f"namespace {space}"
-            namespace = ObjectRef.for_namespace(space)
-            begun = Interval(start, start + 1)
-            remedy = "run the schedule more often"
-            check_age(
-                judge,
-                f"{subject}: age",
-                begun,
-                now,
-                plan.max_age,
-                remedy,
-                name=subject,
-                about=namespace,
-            )
+        newest = _newest_backups(completed, active, namespace)
+        _judge_retention(judge, plan, namespace, newest)
+        if newest:
+            last_starts[namespace] = max(_start_of(backup) for backup in newest)
+
+    if last_starts:
+        _judge_ages(judge, cluster, plan, last_starts)
+
+
+def _describe_schedules(active: set[str], problems: Mapping[str, str], total: int) -> str:
+    """Names the schedules that back up a namespace, or says why none does."""
+    if active:
+        return ", ".join(sorted(active))
+    if problems:
+        return "; ".join(f"{name} {problem}" for name, problem in problems.items())
+    return f"none of {total} includes it"
+
+
+def _start_of(backup: Mapping[str, Any]) -> float:
+    return seconds_of(backup["status"]["startTimestamp"])
+
+
+def _newest_backups(
+    backups: Iterable[Mapping[str, Any]], schedules: set[str], namespace: str
+) -> list[Mapping[str, Any]]:
+    """Returns the newest backup of each schedule: one may provide the frequency, and another the retention."""
+    newest = {}
+    for backup in sorted(backups, key=_start_of):
+        schedule = labels_of(backup).get(SCHEDULE, "")
+        # The namespace may have been added to the schedule after this backup.
+        if schedule in schedules and includes(backup["spec"], namespace):
+            newest[schedule] = backup
+    return list(newest.values())
+
+
+def _judge_retention(
+    judge: Judge, plan: VeleroPlan, namespace: str, newest: list[Mapping[str, Any]]
+) -> None:
+    """Judges whether a namespace has a completed backup that is retained for long enough."""
+    subject = f"namespace {namespace}"
+    about = ObjectRef.for_namespace(namespace)
+    if not newest:
+        judge.failed(
+            f"{subject}: backups",
+            seen="the schedule has no completed backup",
+            remedy="read Velero's log",
+            name=subject,
+            code="no-completed-backup",
+            about=about,
+        )
+        return
+
+    ttl = max(float(duration(backup["spec"].get("ttl") or "0s")) for backup in newest)
+    judge.that(
+        ttl >= plan.store.retention,
+        f"{subject}: kept",
+        seen=f"{ttl / DAY:.1f} days, {plan.store.retention / DAY:g} days are required",
+        remedy="give the template of the schedule a longer ttl",
+        name=subject,
+        code="short-retention",
+        about=about,
+    )
+
+
+def _judge_ages(
+    judge: Judge, cluster: Cluster, plan: VeleroPlan, last_starts: Mapping[str, float]
+) -> None:
+    """Judges the age of the newest backup of each namespace."""
+    now = clock(judge, cluster, plan)
+    if not now:
+        return
+
+    remedy = "run the schedule more often"
+    for namespace, start in last_starts.items():
+        subject = f"namespace {namespace}"
+        about = ObjectRef.for_namespace(namespace)
+        begun = Interval(start, start + 1)  # the timestamp has whole seconds
+        title = f"{subject}: age"
+        check_age(judge, title, begun, now, plan.max_age, remedy, name=subject, about=about)
 
 
 def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:

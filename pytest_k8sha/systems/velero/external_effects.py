@@ -40,19 +40,17 @@ def unwanted(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
 
 def left_out(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
     """Returns the resources that a trial restore in the same cluster excludes, each with the reason."""
-    excluded = {
-        resource: reason
-        for resource in stored.resources.values()
-        for reason, patterns in AT_WORK.items()
-        if any(fnmatchcase(resource, pattern) for pattern in patterns)
-    }
+    excluded = {}
+    for resource in stored.resources.values():
+        for reason, patterns in AT_WORK.items():
+            if any(fnmatchcase(resource, pattern) for pattern in patterns):
+                excluded[resource] = reason
+
     for key, obj in stored.objects.items():
-        if (
-            (key.group, key.kind) == ("", "Service")
-            and key.namespace in plan.namespaces
-            and _is_exposed(obj)
-        ):
+        is_service = (key.group, key.kind) == ("", "Service")
+        if is_service and key.namespace in plan.namespaces and _is_exposed(obj):
             excluded[stored.resources[key]] = REACHED
+
     return excluded | unwanted(stored, plan)
 
 

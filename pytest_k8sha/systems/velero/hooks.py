@@ -55,6 +55,13 @@ PODS = frozenset({"*", "pods", "pod", "po"})
     ],
 )
 def check_backup_hooks(velero_backup: Stored, judge: Judge) -> None:
+    """The check counts the hooks that the backup and the annotations of its pods declare, and
+    compares them with the backup's `hookStatus`. It also fails for a hook of the backup that
+    selects no pod.
+
+    It is inconclusive without a `hookStatus`, or if two hooks have the same name. It is not
+    evaluated if no hook is declared.
+    """
     judge_backup_hooks(judge, velero_backup)
 
 
@@ -67,66 +74,66 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     ]
     rules = (stored.spec.get("hooks") or {}).get("resources") or []
     hook_status = stored.status.get("hookStatus")
-    name = stored.ref.name
-    # A pod whose first hook failed may be missing from the archive, along with its hook annotations.
     attempted, failed = _counts(hook_status)
-    due = {pod: count for pod, pod_object in pods if (count := _due(pod_object, rules))}
+
+    due = {}
+    for pod_name, pod in pods:
+        count = _due(pod, rules)
+        if count:
+            due[pod_name] = count
+
+    # A pod whose first hook failed may be missing from the archive, along with its hook annotations.
     if not (due or rules or attempted):
         raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
     if hook_status is None:
-        judge.inconclusive(
-            f"{name}: hooks",
-            "it has no hookStatus: its Velero is too old, or it failed before the hooks ran",
-        )
+        reason = "it has no hookStatus: its Velero is too old, or it failed before the hooks ran"
+        judge.inconclusive(f"{stored.ref.name}: hooks", reason)
         return
 
-    expected = sum(due.values())
-    pod_names = ", ".join([*due][:3]) or "pods that are not in the backup"
-    if expected or attempted:
-        tally = f"{attempted} of {max(attempted, expected)}, declared for {pod_names}"
-        subject = f"{name}: hooks that ran"
-        remedy = "check the backup's log for why it was not attempted"
-        judge.that(
-            attempted >= expected,
-            subject,
-            seen=tally,
-            remedy=remedy,
-            name=name,
-            code="hooks-not-run",
-        )
-        logs = commands.command("velero backup logs {}", stored.name)
-        tally = f"{failed} of {attempted}"
-        remedy = f"correct the hook's command; `{logs}` shows its output"
-        judge.that(
-            not failed,
-            f"{name}: hooks that failed",
-            seen=tally,
-            remedy=remedy,
-            name=name,
-            code="hooks-failed",
-        )
+    if due or attempted:
+        _judge_counts(judge, stored, due, attempted, failed)
 
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:
-        hook = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
+        hook = ObjectRef.for_name(f"{stored.ref.name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
-            judge.inconclusive(
-                hook, "another one has its name, and Velero reports only one of them"
-            )
+            reason = "another one has its name, and Velero reports only one of them"
+            judge.inconclusive(hook, reason)
         elif any(_fits(rule, pod) for _, pod in pods):
             judge.passed(hook, "it selects pods")
         elif failed:
-            judge.inconclusive(
-                hook,
-                "it selects no pod in the backup, but a pod whose hook failed may be missing from it",
-            )
+            reason = "it selects no pod in the backup, but a pod whose hook failed may be missing from it"
+            judge.inconclusive(hook, reason)
         else:
-            judge.failed(
-                hook,
-                seen="it selects no pod",
-                remedy="correct its selector",
-                code="hook-selects-no-pod",
-            )
+            remedy = "correct its selector"
+            judge.failed(hook, seen="it selects no pod", remedy=remedy, code="hook-selects-no-pod")
+
+
+def _judge_counts(
+    judge: Judge, stored: Stored, due: Mapping[str, int], attempted: int, failed: int
+) -> None:
+    """Judges Velero's counts of hooks. ``due`` has the number of hooks that it must attempt, by pod."""
+    name = stored.ref.name
+    expected = sum(due.values())
+    pod_names = ", ".join(list(due)[:3]) or "pods that are not in the backup"
+    judge.that(
+        attempted >= expected,
+        f"{name}: hooks that ran",
+        seen=f"{attempted} of {max(attempted, expected)}, declared for {pod_names}",
+        remedy="check the backup's log for why it was not attempted",
+        name=name,
+        code="hooks-not-run",
+    )
+
+    logs = commands.command("velero backup logs {}", stored.name)
+    judge.that(
+        not failed,
+        f"{name}: hooks that failed",
+        seen=f"{failed} of {attempted}",
+        remedy=f"correct the hook's command; `{logs}` shows its output",
+        name=name,
+        code="hooks-failed",
+    )
 
 
 def judge_restore_hooks(
@@ -191,11 +198,14 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
 
 def _fits(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a hook of the backup selects a pod."""
-    space = pod["metadata"].get("namespace", "")
-    labels = labels_of(pod)
-    return (
-        includes(rule, space)
-        and (not rule.get("includedResources") or bool(PODS & set(rule["includedResources"])))
-        and not PODS & set(rule.get("excludedResources") or [])
-        and (rule.get("labelSelector") is None or selects(rule["labelSelector"], labels))
-    )
+    if not includes(rule, pod["metadata"].get("namespace", "")):
+        return False
+
+    included = rule.get("includedResources")
+    if included and PODS.isdisjoint(included):
+        return False
+    if PODS.intersection(rule.get("excludedResources") or []):
+        return False
+
+    selector = rule.get("labelSelector")
+    return selector is None or selects(selector, labels_of(pod))

@@ -27,51 +27,58 @@ def _pods(scope: Scope, *filters: Object) -> list[Pod]:
 
 @lint_rule(HIDDEN_FAILURE, INCOMPLETE_BACKUP, kinds=[("velero.io", "Schedule")])
 def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes in the label selector and the hooks of a Schedule."""
     template = value_at(schedule, "spec.template") or {}
     at = FieldPath(schedule, ("spec", "template"))
     selector = template.get("labelSelector")
-    if selector:
-        pods = _pods(scope, template)
-        claims = [
-            volume
-            for pod in pods
-            for volume in pod.volumes.values()
-            if "persistentVolumeClaim" in volume
-        ]
-        objects = [*(pod.owner for pod in pods), *scope.objects("", "PersistentVolumeClaim")]
-        objects += [volume["persistentVolumeClaim"] for volume in claims]
-        label_sets = [*map(labels_of, objects), *(pod.labels for pod in pods)]
-        if claims and not any(selects(selector, labels) for labels in label_sets):
-            message = (
-                f"it backs up only objects with {text(selector)}, "
-                "and no workload or claim in the manifests has that"
-            )
-            remedy = "remove the selector, or label every object that the backup needs"
-            yield INCOMPLETE_BACKUP.failed("selects-no-data", at / "labelSelector", message, remedy)
+    if selector and _selects_no_data(selector, _pods(scope, template), scope):
+        message = (
+            f"it backs up only objects with {text(selector)}, "
+            "and no workload or claim in the manifests has that"
+        )
+        remedy = "remove the selector, or label every object that the backup needs"
+        yield INCOMPLETE_BACKUP.failed("selects-no-data", at / "labelSelector", message, remedy)
 
     for index, resource in enumerate(value_at(template, "hooks.resources") or []):
         selector = resource.get("labelSelector")
-        pods = [
-            pod
-            for pod in _pods(scope, template, resource)
-            if selector and selects(selector, pod.labels)
-        ]
+        included = _pods(scope, template, resource)
+        pods = [pod for pod in included if selector and selects(selector, pod.labels)]
         for phase in ("pre", "post"):
             for number, hook in enumerate(resource.get(phase) or []):
                 location = at / "hooks" / "resources" / index / phase / number / "exec"
-                argv = value_at(hook, "exec.command")
-                if argv:
-                    locations = [location / "command" / i for i in range(len(argv))]
-                    yield from script_mistakes(script_of(argv, locations, "hook"))
+                yield from _hook_mistakes(hook, pods, location)
 
-                name = value_at(hook, "exec.container")
-                names = sorted({c.name for pod in pods for c in pod.containers if not c.is_init})
-                if name and names and name not in names:
-                    message = f"the pods that the hook selects have no container {name}"
-                    remedy = f"write one of {', '.join(names)}"
-                    yield INCOMPLETE_BACKUP.failed(
-                        "unknown-container", location / "container", message, remedy
-                    )
+
+def _selects_no_data(selector: Object, pods: list[Pod], scope: Scope) -> bool:
+    """Whether the pods use claims, and the selector matches none of the pods, their owners or the claims."""
+    claims = []
+    for pod in pods:
+        for volume in pod.volumes.values():
+            if "persistentVolumeClaim" in volume:
+                claims.append(volume["persistentVolumeClaim"])
+
+    owners = [pod.owner for pod in pods]
+    objects = [*owners, *scope.objects("", "PersistentVolumeClaim"), *claims]
+    label_sets = [*map(labels_of, objects), *(pod.labels for pod in pods)]
+    return bool(claims) and not any(selects(selector, labels) for labels in label_sets)
+
+
+def _hook_mistakes(hook: Object, pods: list[Pod], at: FieldPath) -> Iterator[Finding]:
+    argv = value_at(hook, "exec.command")
+    if argv:
+        locations = [at / "command" / index for index in range(len(argv))]
+        yield from script_mistakes(script_of(argv, locations, "hook"))
+
+    names: set[str] = set()
+    for pod in pods:
+        names.update(container.name for container in pod.containers if not container.is_init)
+    known = sorted(names)
+
+    name = value_at(hook, "exec.container")
+    if name and known and name not in known:
+        message = f"the pods that the hook selects have no container {name}"
+        remedy = f"write one of {', '.join(known)}"
+        yield INCOMPLETE_BACKUP.failed("unknown-container", at / "container", message, remedy)
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -54,21 +54,20 @@ class Conditions(Part):
     matches: list[Match] = Field(default_factory=list)
 
     def fit(self, obj: Mapping[str, Any], resource: str) -> bool:
+        """Whether an object meets all conditions. The namespaces do not limit a cluster-scoped object."""
         meta = obj["metadata"]
         namespace = meta.get("namespace", "")
-        is_in_namespace = any(
-            fnmatchcase(namespace, pattern) for pattern in self.namespaces or ["*"]
-        )
-        return (
-            (not namespace or is_in_namespace)
-            and _glob(self.group_resource, resource)
-            and re.search(self.name, meta["name"]) is not None
-            and (self.selector is None or selects(self.selector, meta.get("labels") or {}))
-            and all(
-                _at_pointer(obj, condition.path) == _value(condition.value)
-                for condition in self.matches
-            )
-        )
+        patterns = self.namespaces or ["*"]
+        if namespace and not any(fnmatchcase(namespace, pattern) for pattern in patterns):
+            return False
+        if not _glob(self.group_resource, resource):
+            return False
+        if not re.search(self.name, meta["name"]):
+            return False
+        if self.selector is not None and not selects(self.selector, meta.get("labels") or {}):
+            return False
+
+        return all(_at_pointer(obj, match.path) == _value(match.value) for match in self.matches)
 
 
 class JsonPatch(Part):

@@ -66,20 +66,33 @@ class Conditions(Part):
         return [value] if isinstance(value, str) else value  # a single value up to Velero 1.18
 
     def fit(self, claim: Mapping[str, Any], volume: Mapping[str, Any]) -> bool:
-        claim_spec, spec, (least, most) = claim["spec"], volume["spec"], self.capacity
+        """Whether a claim and its volume meet all conditions. An omitted condition matches anything."""
+        return self._fit_volume(volume["spec"]) and self._fit_claim(claim)
+
+    def _fit_volume(self, spec: Mapping[str, Any]) -> bool:
+        least, most = self.capacity
         size = parse(spec["capacity"]["storage"])
-        return (
-            least <= size
-            and (size <= most or not most)
-            and (not self.classes or spec.get("storageClassName") in self.classes)
-            and (self.nfs is None or self.nfs.fit(spec.get("nfs")))
-            and (self.csi is None or self.csi.fit(spec.get("csi")))
-            and (not self.types or any(volume_type in spec for volume_type in self.types))
-            and self.labels.items() <= labels_of(claim).items()
-            and (not self.phases or (claim.get("status") or {}).get("phase") in self.phases)
-            and (not self.modes or claim_spec.get("volumeMode") in self.modes)
-            and (not self.access or set(claim_spec["accessModes"]) == set(self.access))
-        )
+        if size < least or (most and size > most):
+            return False
+        if self.classes and spec.get("storageClassName") not in self.classes:
+            return False
+        if self.nfs is not None and not self.nfs.fit(spec.get("nfs")):
+            return False
+        if self.csi is not None and not self.csi.fit(spec.get("csi")):
+            return False
+        return not self.types or any(volume_type in spec for volume_type in self.types)
+
+    def _fit_claim(self, claim: Mapping[str, Any]) -> bool:
+        spec = claim["spec"]
+        status = claim.get("status") or {}
+        has_labels = self.labels.items() <= labels_of(claim).items()
+        if not has_labels:
+            return False
+        if self.phases and status.get("phase") not in self.phases:
+            return False
+        if self.modes and spec.get("volumeMode") not in self.modes:
+            return False
+        return not self.access or set(spec["accessModes"]) == set(self.access)
 
 
 class Action(Part):

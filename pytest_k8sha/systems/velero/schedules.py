@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
@@ -72,41 +72,50 @@ def omissions_of(
 ) -> dict[tuple[str, str], str]:
     """Returns what each schedule omits from each namespace, keyed by both names: an existing object that the plan
     requires, or its volume data. Events, objects that a controller recreates, and finished jobs may be omitted."""
-    chosen = {}
-    missing_parts = dict[tuple[str, str], str]()
+    partial_choices = {}
+    omissions: dict[tuple[str, str], str] = {}
     for schedule in schedules:
         name = schedule["metadata"]["name"]
-        if inactive_reason(schedule) or not any(
-            includes(template_of(schedule), space) for space in plan.namespaces
-        ):
+        if inactive_reason(schedule):
+            continue
+        if not any(includes(template_of(schedule), namespace) for namespace in plan.namespaces):
             continue
 
         choice = _choice(judge, cluster, schedule, plan)
         if choice is None:
             problem = "names a resource policy that does not exist, so Velero rejects its backups"
-            missing_parts |= {(name, space): problem for space in plan.namespaces}
+            for namespace in plan.namespaces:
+                omissions[name, namespace] = problem
         elif not choice.is_all:
-            chosen[name] = choice
+            partial_choices[name] = choice
 
-    if not chosen:
-        return missing_parts
+    # The objects of the cluster are listed only if some schedule leaves something out.
+    if partial_choices:
+        for key, omission in _omitted_objects(judge, cluster, partial_choices, plan):
+            omissions.setdefault(key, omission)
+    return omissions
 
+
+def _omitted_objects(
+    judge: Judge, cluster: Cluster, choices: Mapping[str, Choice], plan: VeleroPlan
+) -> Iterator[tuple[tuple[str, str], str]]:
+    """Yields the names of a schedule and a namespace, with each object or volume that it leaves out there."""
     live, unlisted = backups.inventory(cluster)
     resources = {f"{kind.kind}.{kind.group}": kind.qualified for kind in cluster.kinds}
-    known_resources = {*resources.values()}
-    for kind, reason in unlisted.items():
-        resource = resources.get(kind, "")
-        # The kinds of an unavailable API group are unknown, so an unrecognized resource name may refer to one of them.
-        if not all(
-            c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded})
-            for c in chosen.values()
-        ):
-            subject = ObjectRef.for_name(f"kind {kind}")
-            judge.inconclusive(
-                subject, f"a schedule may leave it out, and it could not be read: {reason}"
-            )
+    known_resources = set(resources.values())
 
-    populated = set[str]()
+    def surely_takes(choice: Choice, resource: str) -> bool:
+        if not choice.takes(resource, plan.labels):
+            return False
+        # The kinds of an unavailable API group are unknown, so an unrecognized resource name may refer to one of them.
+        return bool(resource) or known_resources.issuperset(choice.excluded)
+
+    for kind, reason in unlisted.items():
+        if not all(surely_takes(choice, resources.get(kind, "")) for choice in choices.values()):
+            message = f"a schedule may leave it out, and it could not be read: {reason}"
+            judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), message)
+
+    populated = set()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):
         labels = labels_of(obj)
@@ -116,21 +125,19 @@ def omissions_of(
 
         populated.add(key.namespace)
         resource = resources.get(f"{key.kind}.{key.group}", "")
-        for name, choice in chosen.items():
-            if choice.takes(resource, labels) or (resource == CLAIMS and choice.brings(key, pods)):
-                if resource == CLAIMS and _skips(judge, name, choice, key, live):
-                    missing_parts.setdefault((name, key.namespace), f"leaves out the data of {key}")
-            elif resource == CLAIMS and "Pod." in unlisted:
-                judge.inconclusive(
-                    key,
-                    f"{name} excludes it unless an included pod mounts it, and pods could not be read",
-                )
+        is_claim = resource == CLAIMS
+        for name, choice in choices.items():
+            if choice.takes(resource, labels) or (is_claim and choice.brings(key, pods)):
+                if is_claim and _skips(judge, name, choice, key, live):
+                    yield (name, key.namespace), f"leaves out the data of {key}"
+            elif is_claim and "Pod." in unlisted:
+                message = f"{name} excludes it unless an included pod mounts it, and pods could not be read"
+                judge.inconclusive(key, message)
             else:
-                missing_parts.setdefault((name, key.namespace), f"leaves out {key}")
+                yield (name, key.namespace), f"leaves out {key}"
 
-    for space in plan.namespaces:
-        judge.control(space in populated, f"the namespace {space} holds objects")
-    return missing_parts
+    for namespace in plan.namespaces:
+        judge.control(namespace in populated, f"the namespace {namespace} holds objects")
 
 
 def _choice(

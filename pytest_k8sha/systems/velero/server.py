@@ -61,17 +61,19 @@ _GRACE = 10.0
 
 def programs(settings: Settings) -> tuple[Path, Path]:
     """Returns the server and its S3 plugin, from ``K8SHA_BIN_DIR`` or PATH. Raises `NotEvaluated` if one is missing."""
-    searched = os.pathsep.join(
-        filter(None, [str(settings.bin_dir or ""), os.environ.get("PATH", "")])
-    )
-    paths = {
-        name: Path(path) for name in (SERVER, PLUGIN) if (path := shutil.which(name, path=searched))
-    }
+    folders = [str(settings.bin_dir or ""), os.environ.get("PATH", "")]
+    searched = os.pathsep.join(folder for folder in folders if folder)
+
+    paths = {}
+    for name in (SERVER, PLUGIN):
+        path = shutil.which(name, path=searched)
+        if path:
+            paths[name] = Path(path)
+
     missing = " and ".join(name for name in (SERVER, PLUGIN) if name not in paths)
     if missing:
-        raise NotEvaluated(
-            f"this machine has no {missing}", remedy="put it on PATH; both are in Velero's images"
-        )
+        remedy = "put it on PATH; both are in Velero's images"
+        raise NotEvaluated(f"this machine has no {missing}", remedy=remedy)
     return paths[SERVER], paths[PLUGIN]
 
 

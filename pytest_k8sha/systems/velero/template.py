@@ -61,15 +61,11 @@ class Choice:
         added = Choice.of(policy.resources, kinds)
         explicit = [*self.included, *self.excluded]
 
-        def new(resources: list[str]) -> list[str]:
-            return [
-                name
-                for name in resources
-                if not any(fnmatchcase(name, pattern) for pattern in explicit)
-            ]
+        def is_undecided(resource: str) -> bool:
+            return not any(fnmatchcase(resource, pattern) for pattern in explicit)
 
-        included = self.included + new(added.included)
-        excluded = self.excluded + new(added.excluded)
+        included = self.included + [name for name in added.included if is_undecided(name)]
+        excluded = self.excluded + [name for name in added.excluded if is_undecided(name)]
         return replace(self, included=included, excluded=excluded, volumes=policy.volumes)
 
     @property

@@ -41,8 +41,10 @@ PLACE = "/k8sha/volume"
     causes=[Cause("velero-backup-incomplete")],
 )
 def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
-    """The check finds volumes that would be empty after a restore. It reads the backup's `volumeinfo`
-    file. Velero versions before 1.13 do not write it, so their backups are inconclusive.
+    """The check finds volumes that would be empty after a restore. It reads the backup's
+    `volumeinfo` file, and supports backups of Velero 1.15 or newer. Versions before 1.13 do not
+    write that file, and 1.13 and 1.14 may leave out the result, which makes a volume inconclusive.
+    So does a copy of zero bytes.
     """
     judge_volume_data(judge, velero_backup, velero_plan)
 
@@ -127,38 +129,36 @@ def compared(
     unchanged = {
         name: entry for name, entry in source.items() if entry.is_file and entry.changed < began
     }
-    present = {name: restored[name] for name in unchanged if name in restored}
-    intact = [name for name, entry in present.items() if entry.written == unchanged[name].written]
-    corrupted = file_digests.differences(
-        {n: unchanged[n] for n in intact}, {n: present[n] for n in intact}
-    )
-    missing = [f"{name} is missing" for name in sorted(unchanged.keys() - present.keys())]
-    missing += [
-        f"{name} is empty"
-        for name in present
-        if present[name].is_empty and not unchanged[name].is_empty
-    ]
     if not unchanged:
         return Verdict.INCONCLUSIVE, "its source has no file that predates the backup"
-    if corrupted:
-        return Verdict.FAILED, f"{corrupted[0]} ({len(corrupted)} of {len(unchanged)} files)"
-    if not present:
-        return Verdict.FAILED, f"it came back empty: {missing[0]}, and so is every other file"
-    if missing or 2 * len(intact) <= len(unchanged):
-        reason = (
-            missing[0]
-            if missing
-            else f"{len(unchanged) - len(intact)} of {len(unchanged)} files were rewritten"
-        )
-        return (
-            Verdict.INCONCLUSIVE,
-            f"{reason}; the application may have done that, since it has started there",
-        )
 
-    return (
-        Verdict.PASSED,
-        f"{len(intact)} of {len(unchanged)} files are unchanged, the others were rewritten",
-    )
+    total = len(unchanged)
+    found = [name for name in unchanged if name in restored]
+    intact = [name for name in found if restored[name].written == unchanged[name].written]
+    originals = {name: unchanged[name] for name in intact}
+    copies = {name: restored[name] for name in intact}
+    corrupted = file_digests.differences(originals, copies)
+    if corrupted:
+        return Verdict.FAILED, f"{corrupted[0]} ({len(corrupted)} of {total} files)"
+
+    losses = [f"{name} is missing" for name in sorted(unchanged.keys() - found)]
+    if not found:
+        return Verdict.FAILED, f"it came back empty: {losses[0]}, and so is every other file"
+
+    for name in found:
+        if restored[name].is_empty and not unchanged[name].is_empty:
+            losses.append(f"{name} is empty")
+
+    if losses:
+        reason = losses[0]
+    elif 2 * len(intact) <= total:
+        reason = f"{total - len(intact)} of {total} files were rewritten"
+    else:
+        summary = f"{len(intact)} of {total} files are unchanged, the others were rewritten"
+        return Verdict.PASSED, summary
+
+    doubt = "the application may have done that, since it has started there"
+    return Verdict.INCONCLUSIVE, f"{reason}; {doubt}"
 
 
 def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
@@ -202,41 +202,50 @@ def _entries(stored: Stored, key: Key) -> list[dict[str, Any]]:
 
 
 def _best_result(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
-    """Reports the best result for one claim. Each backup method has its own entry."""
+    """Returns the best result for one claim. Each backup method has its own entry."""
     verdict = Verdict.FAILED
     outcome = "nothing saved its data: it would come back empty"
     for entry in entries:
-        method = str(entry.get("backupMethod") or "")
-        if entry.get("skipped") or not method:
-            reason = entry.get("skippedReason") or "no reason given"
-            outcome = f"its data were left out, and it would come back empty ({reason})"
-            continue
-
-        files = entry.get("pvbInfo") or {}
-        snapshot = entry.get("csiSnapshotInfo") or {}
-        moved = entry.get("snapshotDataMovementInfo") or {}
-        if not (entry.get("result") or {"Phase", "ReadyToUse"} & {*files, *snapshot, *moved}):
-            verdict = Verdict.INCONCLUSIVE
-            outcome = f"{method}; Velero 1.14 and older do not report its result"
-            continue
-
-        # Velero reports a snapshot's readiness early, and the result only at the end.
-        succeeded = (
-            entry["result"] == "succeeded"
-            if entry.get("result")
-            else snapshot.get("ReadyToUse") is True
-        )
-        if moved:
-            succeeded = moved.get("Phase") == "Completed"
-        if not succeeded:
-            outcome = f"{method} did not succeed"
-        elif (method == FILES or moved) and not (files.get("size") or moved.get("size")):
-            verdict = Verdict.INCONCLUSIVE
-            outcome = "no byte was saved: either the volume is empty, or it was not read"
-        else:
-            size = files.get("size") or moved.get("size") or snapshot.get("size")
-            return Verdict.PASSED, f"{method}{f', {size} bytes' if size else ''}"
+        entry_verdict, outcome = _result_of(entry)
+        if entry_verdict is Verdict.PASSED:
+            return entry_verdict, outcome
+        if entry_verdict is Verdict.INCONCLUSIVE:
+            verdict = entry_verdict
     return verdict, outcome
+
+
+def _result_of(entry: Mapping[str, Any]) -> tuple[Verdict, str]:
+    """Returns whether one entry of the volumeinfo file shows that the data was saved."""
+    method = str(entry.get("backupMethod") or "")
+    if entry.get("skipped") or not method:
+        reason = entry.get("skippedReason") or "no reason given"
+        return Verdict.FAILED, f"its data were left out, and it would come back empty ({reason})"
+
+    files = entry.get("pvbInfo") or {}
+    snapshot = entry.get("csiSnapshotInfo") or {}
+    moved = entry.get("snapshotDataMovementInfo") or {}
+    has_state = {"Phase", "ReadyToUse"} & {*files, *snapshot, *moved}
+    if not entry.get("result") and not has_state:
+        return Verdict.INCONCLUSIVE, f"{method}; Velero 1.14 and older do not report its result"
+
+    if moved:
+        succeeded = moved.get("Phase") == "Completed"
+    elif entry.get("result"):
+        succeeded = entry["result"] == "succeeded"
+    else:
+        # Velero reports a snapshot's readiness early, and the result only at the end.
+        succeeded = snapshot.get("ReadyToUse") is True
+    if not succeeded:
+        return Verdict.FAILED, f"{method} did not succeed"
+
+    copied = files.get("size") or moved.get("size")
+    if (method == FILES or moved) and not copied:
+        doubt = "no byte was saved: either the volume is empty, or it was not read"
+        return Verdict.INCONCLUSIVE, doubt
+
+    size = copied or snapshot.get("size")
+    summary = f"{method}, {size} bytes" if size else method
+    return Verdict.PASSED, summary
 
 
 def _report(
