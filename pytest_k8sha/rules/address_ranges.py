@@ -164,6 +164,8 @@ def _served_version(cluster: Cluster, group: str, kind: str) -> str | None:
 
 
 def manifest_reader(objects: Callable[[str, str], list[Object]]) -> Reader:
+    """Returns a reader of manifests. ``objects`` returns those of an API group and a kind."""
+
     def read(group: str, kind: str, name: str = "") -> list[Object]:
         return [obj for obj in objects(group, kind) if name in {"", name_of(obj)}]
 
@@ -212,6 +214,7 @@ def _contains(outer: AddressRange, inner: AddressRange) -> bool:
 
 
 def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
+    """Yields the ServiceCIDRs, and the pod ranges of the nodes merged into as few ranges as possible."""
     for obj in read("networking.k8s.io", "ServiceCIDR"):
         for cidr in value_at(obj, "spec.cidrs") or ():
             yield AddressRange("services", cidr, f"ServiceCIDR {name_of(obj)}")

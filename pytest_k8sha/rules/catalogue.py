@@ -24,6 +24,7 @@ ATTRIBUTE = "__k8sha_check__"
 ID_PATTERN = re.compile(r"[A-Z]{3}-[A-Z]{3}-\d{3}")
 """``SUITE-TOPIC-NUMBER``, such as TEN-ACC-004."""
 
+# Matches "pods", "deployments.apps" and "*.apps".
 _RESOURCE = re.compile(r"(?:\*|[a-z0-9]+)(?:\.[a-z0-9-]+)*")
 
 SUITES = {"TEN": "tenancy", "AVL": "availability", "FLT": "failover", "RST": "restore"}
@@ -252,6 +253,7 @@ class Catalogue:
 
         for attribute, item in vars(module).items():
             spec = spec_of(item)
+            # A check that the file only imports belongs to another file, unless `include` has copied it.
             if spec is None or getattr(item, "__module__", name) != name:
                 continue
             if spec.id in self.checks:

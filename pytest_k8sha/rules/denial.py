@@ -32,6 +32,8 @@ ADMISSION = (POD_SECURITY, POLICY, WEBHOOK)
 
 _QUOTED = r'"(?P<name>(?:[^"\\]|\\.)*)"'
 
+# Each pattern matches the start of a message without its `_FORBIDDEN_PREFIX`, such as "exceeded quota: compute,
+# requested: ...". The group "name" becomes `Denial.name`.
 _DENIAL_PATTERNS: tuple[tuple[str, re.Pattern[str]], ...] = (
     (RBAC, re.compile(rf"User {_QUOTED} cannot \S+ (?:resource|path) \"")),
     (
@@ -71,7 +73,10 @@ _UPGRADES = ("/exec", "/attach", "/portforward")
 
 @dataclass(frozen=True)
 class Denial:
-    """``by`` is the authoriser or admission plugin; ``name`` the quota, policy, webhook, level or user it named."""
+    """A request that was denied, and by whom.
+
+    ``by`` is the authoriser or admission plugin; ``name`` the quota, policy, webhook, level or user it named.
+    """
 
     by: str
     name: str
@@ -104,7 +109,10 @@ def attribute(error: Exception | None) -> Denial | None:
         match = pattern.match(reason)
         if not match:
             continue
-        if not (forbidden or by == WEBHOOK or (by == POLICY and error.status in _POLICY_CODES)):
+
+        # Only webhooks and policies choose their own status code.
+        is_policy_code = by == POLICY and error.status in _POLICY_CODES
+        if not (forbidden or by == WEBHOOK or is_policy_code):
             return None
         return Denial(by, match["name"], error.message)
     return None
@@ -157,7 +165,7 @@ def expect_denied(
     try:
         yield
     except (RequestError, EnvironmentFailure) as error:
-        # The latter: the login failed, and nothing was sent.
+        # An EnvironmentFailure means that the login failed, and that nothing was sent.
         denial = attribute(error)
         if denial and denial.by in deniers and naming in denial.name:
             judge.passed(subject, f"denied by {denial}", **objects)

@@ -96,9 +96,8 @@ def _describe_files(folder: str) -> Iterator[str]:
     """Yields the path, modification time and size of each source file below a folder."""
     with os.scandir(folder) as entries:
         for entry in entries:
-            if entry.name.startswith(
-                (".", "__pycache__")
-            ):  # editors keep lock files next to the source
+            # Editors keep hidden lock files next to the source.
+            if entry.name.startswith((".", "__pycache__")):
                 continue
 
             if entry.is_dir(follow_symlinks=False):

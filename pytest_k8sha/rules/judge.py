@@ -172,6 +172,7 @@ class Judge:
             if finding.is_inconclusive:
                 return Verdict.INCONCLUSIVE, f"{finding.subject}: {finding.seen}"
 
+        # A pass needs at least one subject that passed: a check that examined nothing proves nothing.
         if not count[Verdict.PASSED]:
             if count[Verdict.NOT_EVALUATED]:
                 return (

@@ -114,6 +114,7 @@ class Change(BaseModel):
     delete: bool = Field(False, description="omit the object")  # noqa: FBT003 - a default of pydantic
 
     def fits(self, manifest: Manifest) -> bool:
+        """Whether the change applies to a manifest."""
         meta = manifest.get("metadata") or {}
         return (
             manifest.get("kind") == self.kind

@@ -1,4 +1,8 @@
-"""The permissions that the checks need on an existing cluster, from which `k8sha rbac` generates a ClusterRole."""
+"""The permissions that the checks need on an existing cluster, from which `k8sha rbac` generates a ClusterRole.
+
+A resource is written as ``NAME.GROUP``, such as ``deployments.apps``. A check reads `EVERY_RUN`, its own ``reads``,
+and what `FIXTURES` lists for its fixtures. The role allows what the read-only checks of the chosen suites read.
+"""
 
 from __future__ import annotations
 
@@ -150,6 +154,7 @@ def rules(
     """Yields the rules of the role with their comments. ``identities`` are the names that may be impersonated, by the
     resources of `IMPERSONATED`; None allows any name. All kinds of ``further_groups`` are readable. ``secrets``
     grants or withholds Secrets; None grants them if one of the suites reads them."""
+    # The groups that are read whole only to compare a backup. They share one rule, with a comment.
     backed_up = {
         rule.api_group
         for rule in _read_rules()
@@ -157,6 +162,7 @@ def rules(
     }
     wildcard_groups = []
     by_group = readable(suites)
+    # Secrets get a rule of their own, so that a reviewer sees it and a user can omit it.
     if "secrets" in by_group.get("", ()):
         by_group[""].remove("secrets")
         secrets = secrets is not False
@@ -192,6 +198,7 @@ def rules(
 def _impersonation(
     identities: Mapping[str, Collection[str]] | None,
 ) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yields the rules that let the tenancy checks act as the tenants' users, each with its comment."""
     if identities is None:
         comment = "lets its holder act as any user: `k8sha rbac --tenants FILE` limits it to the users of a mapping"
         yield comment, _rule([""], IMPERSONATED, ["impersonate"])
@@ -205,6 +212,7 @@ def _impersonation(
 
 
 def cluster_role(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]) -> dict[str, Any]:
+    """Returns a ClusterRole with the rules that `rules` yields, without their comments."""
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",
@@ -220,6 +228,7 @@ def as_yaml(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]) -> 
     def dumped(value: Any) -> str:
         return yaml_io.dump(value, default_flow_style=None, width=110)
 
+    # The YAML library writes no comments, so each rule is dumped alone, below its comment.
     head = {**cluster_role(name, ()), "rules": None}
     text = dumped(head).replace("rules: null", "rules:")
     for comment, rule in labelled_rules:

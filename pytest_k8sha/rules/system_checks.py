@@ -28,6 +28,7 @@ CHECKS: ExtensionPoint[CheckFunction] = ExtensionPoint("Check")
 INDEX_FILE = "test_systems.py"
 """The file of each suite that holds the third-party checks."""
 
+# Matches a line such as: test_name = bundled_test("TEN-ACC-001")
 _TEST = re.compile(rf"^(test_\w+) = .*({ID_PATTERN.pattern})", re.MULTILINE)
 
 SYSTEM_ABSENT = "system-absent"

@@ -22,6 +22,7 @@ def selects_only(inventory: Inventory, selector: Object | None, workload: Worklo
     pods = inventory.pods_of(workload)
     indexes = inventory.indexes
     selected = indexes.pod_labels(workload.namespace).select(selector)
+    # One pod more than the workload has is enough to tell, and a broad selector can match thousands.
     live = islice(
         (pod for pod in selected if not pod["metadata"].get("deletionTimestamp")), len(pods) + 1
     )
@@ -40,12 +41,16 @@ def sole_workload(inventory: Inventory, budget: Object) -> Workload | None:
 
 
 def limit(budget: Object, max_unavailable: int = 1) -> Change:
+    """Returns the patch that sets ``maxUnavailable``. It removes ``minAvailable``: a budget cannot have both."""
     spec = {"minAvailable": None} if value_at(budget, "spec.minAvailable") is not None else {}
     return changes.patch(budget, {"spec": {**spec, "maxUnavailable": max_unavailable}}, "merge")
 
 
 def _max_unavailable(inventory: Inventory, workload: Workload) -> int:
-    """A budget that is stricter than the update strategy would be a new problem: a rolling update ignores it."""
+    """Returns the ``maxUnavailable`` for a budget: as many pods as an update stops, but never all, and at least 1.
+
+    A budget that is stricter than the update strategy would be a new problem: a rolling update ignores it.
+    """
     replicas = inventory.wanted(workload)
     stopped = rollouts.unavailable(workload, replicas)
     return stopped if 1 < stopped < replicas else 1
@@ -78,12 +83,12 @@ def cover(planner: Planner, workload: Workload) -> Fix | None:
     effect = f"drains then evict at most {allowed} of its pods at a time"
     other_kind = "StatefulSet" if workload.kind == "Deployment" else "Deployment"
     namesake = f"{other_kind} {workload.namespace}/{workload.name}"
-    name = (
-        f"{workload.name}-{workload.kind.lower()}"
-        if namesake in inventory.indexes.by_name
-        else workload.name
-    )
-    if name == workload.name and (unused := _unused_budget(inventory, workload)):
+    name = workload.name
+    if namesake in inventory.indexes.by_name:  # both would otherwise claim the same budget
+        name = f"{workload.name}-{workload.kind.lower()}"
+
+    unused = _unused_budget(inventory, workload) if name == workload.name else None
+    if unused:
         spec = limit(unused, allowed).body["spec"] | {
             "selector": replacing(unused["spec"].get("selector"), selector)
         }
@@ -126,6 +131,7 @@ def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:
         name = budget["metadata"]["name"]
         return not changes.managed_by(budget), name != workload.name, name
 
+    # Keep a budget that a tool manages, or else the one with the workload's name.
     kept, *duplicates = sorted(budgets, key=rank)
     summary = (
         f"Delete the duplicates of {subject(kept)}, which select the same pods with the same limit."
@@ -140,13 +146,13 @@ def adjust(inventory: Inventory, budget: Object) -> Fix | None:
         return None
 
     replicas = selected_replicas(inventory, budget, workload)
-    stay = desired_healthy(budget, replicas)
-    if replicas < 2 or 0 < stay < replicas:
+    must_stay = desired_healthy(budget, replicas)
+    if replicas < 2 or 0 < must_stay < replicas:
         return None
-    if stay and replicas < 3 and rollouts.holds_data(workload):
+    if must_stay and replicas < 3 and rollouts.holds_data(workload):
         return None  # one of two members is no quorum
 
-    allowed = 1 if stay else _max_unavailable(inventory, workload)
+    allowed = 1 if must_stay else _max_unavailable(inventory, workload)
     summary = (
         f"Let {subject(budget)} allow the eviction of {allowed} of the {replicas} pods at a time."
     )

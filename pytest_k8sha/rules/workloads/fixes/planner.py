@@ -52,7 +52,7 @@ class Planner:
         return self._zones[accepting]
 
     def quotas(self, namespace: str) -> list[Object] | None:
-        """None if the user may not list ResourceQuotas."""
+        """Returns the ResourceQuotas of a namespace; None if the user may not list them."""
         quotas = self.inventory.indexes.objects_by_name("", "ResourceQuota", namespace)
         return None if quotas is None else list(quotas.values())
 
@@ -89,6 +89,7 @@ class Planner:
 
 
 def is_editable(workload: Workload) -> bool:
+    """Whether a workload is of a built-in kind, and no operator or other controller would revert a patch."""
     return workload.builtin and not (workload.operator or workload.controllers or workload.derived)
 
 

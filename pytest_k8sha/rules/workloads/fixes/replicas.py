@@ -50,6 +50,7 @@ def _may_scale(planner: Planner, workload: Workload) -> bool:
         return False
 
     zones = planner.nodes_by_zone(workload)
+    # Required anti-affinity allows one pod per domain, so the replicas would leave no domain to spare.
     domains = {HOST: zones.total(), ZONE: len(zones)}
     if any(
         term.hard and not term.is_constraint and domains.get(term.key, 0) <= REPLICAS
@@ -64,7 +65,8 @@ def _may_scale(planner: Planner, workload: Workload) -> bool:
 
 
 def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] | None:
-    """None if the workload cannot get a budget that suits `REPLICAS` replicas."""
+    """Returns the changes that give the workload a budget for `REPLICAS` replicas; empty if it needs none, and None
+    if it cannot get one."""
     inventory = planner.inventory
     budgets = planner.inventory.budgets_of(workload)
     if not budgets:
@@ -80,8 +82,8 @@ def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] 
     # With minAvailable: 2, the loss of one of only two nodes or zones would leave too few.
     zones = planner.nodes_by_zone(workload)
     is_minimum = value_at(budgets[0], "spec.minAvailable") is not None
-    most = 1 if is_minimum and 2 in {len(zones), zones.total()} else REPLICAS - 1
-    if 1 <= desired_healthy(budgets[0], REPLICAS) <= most:
+    max_healthy = 1 if is_minimum and 2 in {len(zones), zones.total()} else REPLICAS - 1
+    if 1 <= desired_healthy(budgets[0], REPLICAS) <= max_healthy:
         return ()
 
     return (disruption_budgets.limit(budgets[0]),)
@@ -119,6 +121,7 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
     if spec:
         details.append(f"; {rollouts.side_effect(workload)}")
 
+    # The new template must roll out without an outage, and within a budget that allows one eviction.
     stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
     if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
         spec = {"strategy": rollouts.surge_strategy(workload), **spec}

@@ -65,6 +65,7 @@ def unavailable(workload: Workload, replicas: int) -> int:
 
     rolling = value_at(workload.spec, "strategy.rollingUpdate") or {}
     stopped = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
+    # If both values round to 0, the Deployment controller uses a maxUnavailable of 1.
     return stopped or int(not scaled(rolling.get("maxSurge", "25%"), replicas, up=True))
 
 
@@ -95,6 +96,7 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
     if workload.spec.get("volumeClaimTemplates") or (len(pods) == 1 and holds_data(workload)):
         return False
 
+    # A new pod may start on another node while the old one still has the volume.
     for name in claim_names(workload.pod):
         modes = access_modes(find_claim(inventory, workload.namespace, name))
         if {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(modes):
@@ -109,7 +111,10 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
 
 
 def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
-    """A quota on CPU or memory rejects a new pod without that request or limit, even if older pods run without it."""
+    """Whether each container has the requests and limits that the quotas require, or gets them from a LimitRange.
+
+    A quota on CPU or memory rejects a new pod without that request or limit, even if older pods run without it.
+    """
     quotas = planner.quotas(workload.namespace)
     if quotas is None:
         return False
@@ -144,6 +149,7 @@ def is_safe(planner: Planner, workload: Workload) -> bool:
 def side_effect(workload: Workload) -> str:
     """The end of the summary of a fix that changes the pod template."""
     images = [str(container.get("image")) for container in long_running(workload.pod)]
+    # An image without a tag means :latest. A colon before the last slash belongs to the registry's port.
     if any(image.endswith(":latest") or ":" not in image.rpartition("/")[2] for image in images):
         return (
             "this starts a rollout, which may pull a newer version of an image that is not pinned"
@@ -215,7 +221,7 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
 def _may_stop_one_pod(inventory: Inventory, workload: Workload) -> bool:
     """Whether a replica remains, and as many as each budget requires."""
     for budget in inventory.budgets_of(workload):
-        selected, stay = counts(inventory, budget)
-        if selected <= stay:
+        selected, must_stay = counts(inventory, budget)
+        if selected <= must_stay:
             return False
     return inventory.wanted(workload) > 1

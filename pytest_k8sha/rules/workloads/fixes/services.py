@@ -31,9 +31,9 @@ def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> boo
         )
 
     current = inventory.services_of(workload)
-    return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(
-        current
-    )
+    if inventory.is_single_worker(workload):
+        return False
+    return failures([*current, service]) <= failures(current)
 
 
 def _pod_selector(inventory: Inventory, workload: Workload) -> Object | None:
@@ -48,31 +48,27 @@ def fix_headless(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-STS-001. A Service with a cluster IP stays, because clients may use that address."""
     inventory = planner.inventory
     workload = planner.workload(result)
-    if (
-        workload is None
-        or result.code != "missing-service"
-        or not (selector := _pod_selector(inventory, workload))
-    ):
+    if workload is None or result.code != "missing-service":
+        return None
+
+    selector = _pod_selector(inventory, workload)
+    if not selector:
         return None
 
     name = workload.spec["serviceName"]
     namespace = workload.namespace
-    if (
-        sum(
-            other.spec.get("serviceName") == name
-            for other in inventory.indexes.workloads[namespace]
-        )
-        > 1
-    ):
+    neighbours = inventory.indexes.workloads[namespace]
+    sharing = [other for other in neighbours if other.spec.get("serviceName") == name]
+    if len(sharing) > 1:  # the selector of one workload would leave out the others
         return None
 
     declared = ports_of(long_running(workload.pod))
-    numbers = {
+    names_by_port = {
         (port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in declared
     }
     ports = [
         {"name": port_name or f"{protocol.lower()}-{number}", "port": number, "protocol": protocol}
-        for (number, protocol), port_name in numbers.items()
+        for (number, protocol), port_name in names_by_port.items()
     ]
     spec = {"clusterIP": "None", "selector": selector, "ports": ports}
     service = {
@@ -120,7 +116,10 @@ def fix_selector(planner: Planner, result: Finding) -> Fix | None:
 
 
 def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
-    """Corrects only the values of labels: another key may be set at run time, or keep traffic away on purpose."""
+    """Returns the fix that makes a Service select the pods of a workload.
+
+    Corrects only the values of labels: another key may be set at run time, or keep traffic away on purpose.
+    """
     spec = service["spec"]
     selector = _pod_selector(inventory, workload)
     if not selector or {*spec["selector"]} != {*selector} or inventory.services_of(workload):
@@ -149,18 +148,21 @@ def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | 
 
 
 def _target_port(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
-    """Only if the Service and its pods have one port each."""
+    """Returns the fix of a wrong ``targetPort``, if the Service and its pods have one port each."""
     spec = service["spec"]
     ports = ports_of(long_running(workload.pod))
-    if not len(spec["ports"]) == len(ports) == 1 or spec["ports"][0].get("protocol") != ports[
-        0
-    ].get("protocol"):
+    if not len(spec["ports"]) == len(ports) == 1:
+        return None
+
+    [service_port] = spec["ports"]
+    [container_port] = ports
+    if service_port.get("protocol") != container_port.get("protocol"):
         return None
     if not disruption_budgets.selects_only(inventory, {"matchLabels": spec["selector"]}, workload):
         return None
 
-    target = ports[0].get("name") or ports[0]["containerPort"]
-    port = {"port": spec["ports"][0]["port"], "targetPort": target}
+    target = container_port.get("name") or container_port["containerPort"]
+    port = {"port": service_port["port"], "targetPort": target}
     if not _can_serve(inventory, workload, {**service, "spec": {**spec, "ports": [port]}}):
         return None
 

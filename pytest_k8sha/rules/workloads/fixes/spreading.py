@@ -55,8 +55,11 @@ class Spread:
 
 @per_workload
 def plan(planner: Planner, workload: Workload) -> Spread | None:
-    """Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
-    could leave a pod Pending, or move it away from its data."""
+    """Returns the spread constraints that a workload should have.
+
+    Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
+    could leave a pod Pending, or move it away from its data.
+    """
     if planner.minor_version < SINCE or not workload.scalable:
         return None
     if _has_other_restrictions(planner, workload):
@@ -144,8 +147,8 @@ def blocks(topology: Topology, workload: Workload, constraints: list[Object]) ->
     # A Deployment places its new pods afresh; a StatefulSet starts from its current placement.
     inventory = topology.inventory
     pods = [] if workload.kind == "Deployment" else inventory.pods_of(workload)
-    most = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0
-    for replicas in {max(REPLICAS, workload.replicas), max(most, workload.replicas)}:
+    max_replicas = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0
+    for replicas in {max(REPLICAS, workload.replicas), max(max_replicas, workload.replicas)}:
         for obstacle in Scheduling(topology, workload, pods, replicas, terms).obstacles():
             has_given_up = not (obstacle.terms or obstacle.certain)
             if has_given_up or any(term.is_constraint for term in obstacle.terms):
@@ -164,6 +167,7 @@ def _complete(workload: Workload, constraint: Object) -> Object:
 
 @per_workload
 def of_workload(planner: Planner, workload: Workload) -> Fix | None:
+    """Returns the fix that applies `plan`; None if nothing would change, or if the rollout is not safe."""
     spread = plan(planner, workload) if rollouts.is_safe(planner, workload) else None
     if spread is None or not (spec := spread.patch(workload)):
         return None
@@ -172,7 +176,7 @@ def of_workload(planner: Planner, workload: Workload) -> Fix | None:
 
 
 def over(planner: Planner, workload: Workload, domain: str) -> Fix | None:
-    """The fix, if it spreads the workload over a ``node`` or ``zone`` domain."""
+    """Returns `of_workload` if it spreads the pods over ``domain``, which is ``node`` or ``zone``."""
     spread = plan(planner, workload)
     if spread and domain in map(PLACES.get, spread.keys):
         return of_workload(planner, workload)

@@ -1,4 +1,11 @@
-"""Whether admission control would accept the next pod of a workload."""
+"""Whether admission control would accept the next pod of a workload.
+
+The rules of admission are evaluated here first, from the objects of the cluster. If the impact ceiling allows it, a
+dry run then asks the API server, which also knows its exemptions and calls the webhooks.
+
+A denial has three states throughout this module: a text is the reason, ``""`` means admitted, and None means
+unknown.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +33,7 @@ DRY_RUN_TIMEOUT = 240
 LABEL_DELAY = 60
 """Seconds after which every API server is assumed to enforce a new namespace label."""
 
+# Matches: admission webhook "check.example.com" denied the request: MESSAGE
 _DENIER = re.compile(
     rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL
 )
@@ -127,14 +135,16 @@ class Admission:
         match = _DENIER.search(answer or "")
         if not match:
             return {}
-        name = f"{match[1]} {match[2]}"
+
+        denier_kind, denier_name, server_text = match.groups()
+        name = f"{denier_kind} {denier_name}"
         if name in by_user:
             return {}
 
         # The server's text is shown only if it is a fixed message of the policy.
         for validation in value_at(policies.get(name), "spec.validations") or ():
             text = message(validation)
-            if text == match[3].strip():
+            if text == server_text.strip():
                 return {name: text}
         return {name: denials.get(name) or _WITHHELD}
 
@@ -178,6 +188,7 @@ class Admission:
         return request
 
     def _webhooks(self, phase: str, request: Request) -> list[str]:
+        """Returns the webhooks that may be called for a request. ``phase`` is ``Validating`` or ``Mutating``."""
         return [
             f"webhook {webhook['name']}"
             for configuration in self.lookup.by_name(f"{phase}WebhookConfiguration").values()
@@ -186,7 +197,10 @@ class Admission:
         ]
 
     def _unless_mutated(self, pod: NextPod, result: Finding) -> Finding:
-        """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
+        """Returns the result, or an inconclusive one if mutating admission may correct the violation.
+
+        That is known only from a pod of the current template, from a FailedCreate condition, or from a dry run.
+        """
         conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
         if (
             pod.sample
@@ -238,9 +252,9 @@ class Admission:
         labels = labels_of(namespace)
         level = labels.get(ENFORCE, "privileged")
         version = labels.get(f"{ENFORCE}-version", "latest")
-        minor = (
-            min(int(version[3:]), self.minor) if re.fullmatch(r"v1\.\d+", version) else self.minor
-        )
+        minor = self.minor
+        if re.fullmatch(r"v1\.\d+", version):  # a version newer than the server counts as "latest"
+            minor = min(int(version.removeprefix("v1.")), self.minor)
         unmet = pod_security.violations(pod.pod, level, minor)
         if not unmet:
             return
@@ -276,6 +290,7 @@ def _limit_ranges(pod: NextPod) -> Iterator[Finding]:
 
 
 def _message_command(pod: NextPod) -> str:
+    """Returns the end of a remedy, which tells the user how to read a denial's message that is not recorded."""
     if not pod.sample:
         return (
             "; to read the message, pass a pod of the template to `kubectl create --dry-run=server`"
@@ -287,6 +302,7 @@ def _message_command(pod: NextPod) -> str:
 
 
 def _created_under_label(pod: Object, namespace: Object) -> bool:
+    """Whether a pod was created after the last change of its namespace's Pod Security label had taken effect."""
     entries = namespace["metadata"].get("managedFields") or ()
     ages = [
         age(entry["time"])
@@ -299,8 +315,10 @@ def _created_under_label(pod: Object, namespace: Object) -> bool:
 def _submitted(pod: NextPod, *, mutated: bool) -> Object:
     """The pod that the controller would send. A copy calls no webhook, so it gets the ``mutated`` pod."""
     source = pod.pod if mutated else pod.template
+    # Admission computes the first three, and rejects other values. A new pod cannot have ephemeral containers.
     computed = {"priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
     spec = {key: value for key, value in source["spec"].items() if key not in computed}
+    # The StatefulSet controller adds a volume for each claim template.
     claims = [
         {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in pod.claim_templates
     ]
@@ -323,10 +341,12 @@ def bound(
             "Deny" in spec.get("validationActions", ["Deny"]) or spec["policyName"] in relaxed
         )
         policy = lookup.find(kind, spec["policyName"]) if enforced else None
-        selections = (
-            (policy["spec"].get("matchConstraints"), spec.get("matchResources")) if policy else ()
-        )
-        if policy and all(_matches(resources or {}, request) for resources in selections):
+        if not policy:
+            continue
+
+        # A binding can only narrow what its policy matches.
+        selections = (policy["spec"].get("matchConstraints"), spec.get("matchResources"))
+        if all(_matches(resources or {}, request) for resources in selections):
             yield policy
 
 
@@ -362,6 +382,9 @@ def message(validation: Object) -> str:
 
 
 def _matches(resources: Object, request: Request) -> bool:
+    """Whether the ``matchConstraints`` of a policy, or the ``matchResources`` of a binding, select a request. Rules
+    with ``resourceNames`` are ignored, because the name of the next pod is unknown."""
+
     def unnamed(rules: list[Object]) -> list[Object]:
         return [rule for rule in rules if not rule.get("resourceNames")]
 

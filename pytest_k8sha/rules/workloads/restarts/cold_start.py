@@ -1,4 +1,9 @@
-"""Finds cycles among webhooks, cluster DNS and storage that keep them from starting once all pods are down."""
+"""Finds cycles among webhooks, cluster DNS and storage that keep them from starting once all pods are down.
+
+A component is the server of a webhook, cluster DNS, a CSI driver or a file server. It needs another one if its pods
+cannot start without it. For example, a webhook's pod mounts a volume of a CSI driver, whose pods that webhook must
+admit. A cycle of certain needs fails; one with an uncertain need is inconclusive.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.webhooks import Hook
 
 DNS = "cluster DNS"
+# Matches /var/lib/kubelet/plugins/ebs.csi.aws.com/, where a CSI driver puts its socket.
 _PLUGIN_FOLDER = re.compile(r"/(?:csi-)?plugins/([^/]+\.[^/]+)/?$")
+# Matches https://vault.vault.svc and db.shop.svc.cluster.local:5432.
 _SERVICE_ADDRESS = re.compile(r"://[\w.-]+\.svc\b|\.svc(\.[\w.]+)?:\d")
 _ADMITTED = "must be admitted by the webhook of"
 _MOUNTS = "mounts a volume of"
@@ -35,6 +42,8 @@ _MAY_MOUNT = "mounts a volume whose CSI driver may be"
 
 
 class _Need(NamedTuple):
+    """Why one component needs another. ``relation`` is the phrase that joins them in a message."""
+
     relation: str
     certain: bool = True
 
@@ -108,7 +117,7 @@ class ColdStart:
 
     @cached_property
     def _drivers(self) -> set[str]:
-        """A driver need not have a CSIDriver object."""
+        """The names of the CSI drivers. A driver need not have a CSIDriver object."""
         volumes = self._lookup.by_name("PersistentVolume").values()
         return {
             *self._lookup.by_name("CSIDriver"),
@@ -139,7 +148,8 @@ class ColdStart:
         return [ObjectRef("CSIDriver", name, api_version="storage.k8s.io/v1") for name in names]
 
     def _common_needs(self, component: str) -> dict[str, _Need]:
-        """One pod that can start is enough, so only the needs of all its controllers count."""
+        """Returns what every pod of a component needs, since one pod that can start is enough. One pod of each
+        controller is examined."""
         samples = {controller(pod).get("uid") or id(pod): pod for pod in self._members[component]}
         # A certain need sorts last, and so replaces an uncertain one of the same component.
         first, *others = [dict(sorted(self._needs(pod))) for pod in samples.values()]
@@ -147,6 +157,7 @@ class ColdStart:
         return {name: need for name, need in first.items() if name in common}
 
     def _needs(self, pod: Object) -> Iterator[tuple[str, _Need]]:
+        """Yields each component that a pod needs in order to start, and why."""
         spec = pod["spec"]
         namespace = pod["metadata"]["namespace"]
         if controller(pod).get("kind") != "Node":  # a static pod starts without the API server
@@ -177,6 +188,7 @@ class ColdStart:
             if server:
                 yield server, _Need(_MOUNTS)
 
+        # With hostNetwork, ClusterFirst falls back to the node's resolver.
         policy = spec.get("dnsPolicy", "ClusterFirst")
         uses_dns = policy == "ClusterFirstWithHostNet" or (
             policy == "ClusterFirst" and not spec.get("hostNetwork")
@@ -214,6 +226,7 @@ def _is_dns(pod: Object) -> bool:
 
 
 def _settings(spec: Object) -> str:
+    """Returns the commands, arguments and environment of all containers as one text, to search in."""
     return str(
         [
             container.get(field)
@@ -245,6 +258,7 @@ def _describe(steps: list[tuple[str, str]]) -> str:
 
 
 def _failure(component: ObjectRef, steps: list[tuple[str, str]], namespace: str) -> Finding:
+    """Returns the finding for a cycle of certain needs."""
     relations = {relation for relation, _ in steps}
     remedy = "move the volume to storage that does not depend on these pods"
     if _ADMITTED in relations:

@@ -21,7 +21,10 @@ _NAMESPACED_SYSCTLS = (
 
 
 def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[Finding]:
-    """``pod`` may be a template. ``nodes`` are those that the scheduler may choose, which ignores these fields."""
+    """Yields a finding about ``owner`` for each reason why the kubelet would not start a pod.
+
+    ``pod`` may be a template. ``nodes`` are those that the scheduler may choose, which ignores these fields.
+    """
 
     def rejected(code: str, reason: str, remedy: str, *, certain: bool = True) -> Finding:
         finding = Finding.failed(
@@ -55,9 +58,9 @@ def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[
 
     for name in (sysctl["name"].replace("/", ".") for sysctl in context.get("sysctls") or ()):
         code = f"kubelet-rejects:sysctl:{name}"
-        if not name.startswith(_NAMESPACED_SYSCTLS) or spec.get(
-            "hostNetwork" if name[:4] == "net." else "hostIPC"
-        ):
+        # A namespaced sysctl also applies to the node if the pod shares that Linux namespace with it.
+        sharing_field = "hostNetwork" if name.startswith("net.") else "hostIPC"
+        if not name.startswith(_NAMESPACED_SYSCTLS) or spec.get(sharing_field):
             yield rejected(
                 code, f"sysctl {name} would apply to the whole node", "set it on the nodes instead"
             )

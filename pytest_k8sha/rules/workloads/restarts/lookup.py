@@ -29,7 +29,7 @@ class Lookup:
         self._errors: dict[str, str] = {}
 
     def find(self, kind: str, name: str, namespace: str = "") -> Object | None:
-        """The namespace is ignored for a cluster-scoped kind."""
+        """Returns an object; None if it does not exist. The namespace is ignored for a cluster-scoped kind."""
         return self.by_name(kind, namespace).get(name) or self.by_name(kind).get(name)
 
     def by_name(self, kind: str, namespace: str = "") -> dict[str, Object]:

@@ -55,15 +55,15 @@ class NextPod:
             if key not in {"nodeName", "ephemeralContainers"}
         }
         # Pods keep a default PriorityClass that has been deleted, and a DaemonSet pins each pod to its node.
-        for key in (
-            "nodeName",
-            "priorityClassName",
-            *(() if self.workload.scalable else ("affinity",)),
-        ):
+        from_template = ["nodeName", "priorityClassName"]
+        if not self.workload.scalable:
+            from_template.append("affinity")
+        for key in from_template:
             spec.pop(key, None)
             if key in self.template["spec"]:
                 spec[key] = self.template["spec"][key]
 
+        # The sample has the defaults from the time of its creation. A new pod gets today's instead.
         entries = _DEFAULTED.findall(annotations_of(source).get("kubernetes.io/limit-ranger", ""))
         stale = {(container, f"{field}s"): names.split(", ") for names, field, container in entries}
         defaults = limit_ranges.container_defaults(self.limit_ranges)
@@ -89,6 +89,7 @@ class NextPod:
 
     @property
     def claim_templates(self) -> list[str]:
+        """The names of the ``volumeClaimTemplates``."""
         return [
             claim["metadata"]["name"]
             for claim in self.workload.spec.get("volumeClaimTemplates") or ()
@@ -137,7 +138,10 @@ class NextPod:
     def failed(
         self, code: str, observation: str, remedy: str, template_remedy: str = ""
     ) -> Finding:
-        """``template_remedy`` is an alternative that changes the pods; it is directed to their operator, if any."""
+        """Returns a failed finding about the workload.
+
+        ``template_remedy`` is an alternative that changes the pods; it is directed to their operator, if any.
+        """
         remedy = ", or ".join(
             filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)])
         )
@@ -147,6 +151,7 @@ class NextPod:
         return Finding.skipped(self.workload, reason)
 
     def unknown(self, reason: str) -> Finding:
+        """Returns an inconclusive finding about the workload."""
         return Finding.inconclusive(self.workload, reason)
 
 
@@ -231,6 +236,7 @@ def _is_current(
         generation = annotations_of(workload.obj).get("deprecated.daemonset.template.generation")
         return generation in {None, labels.get("pod-template-generation")}
 
+    # Compare with the template of the pod's ReplicaSet or Job, which may have additional labels.
     original = value_at(owners.get(owner_of(pod).get("uid")), "spec.template") or template
     return (
         original["spec"] == template["spec"]
@@ -244,6 +250,8 @@ def _with_defaults(
     stale: Mapping[tuple[str, str], list[str]],
     defaults: Mapping[str, dict[str, str]],
 ) -> Object:
+    """Returns a container with the ``defaults`` of LimitRanges. ``stale`` lists the resources that earlier defaults
+    had set, by container name and ``requests`` or ``limits``."""
     resources = dict(container.get("resources") or {})
     explicit: Object = {}
     # In this order, because a missing request defaults to the explicit limit.

@@ -1,4 +1,8 @@
-"""The Pod Security Standards, as ``k8s.io/pod-security-admission/policy`` of Kubernetes 1.37 evaluates them."""
+"""The Pod Security Standards, as ``k8s.io/pod-security-admission/policy`` of Kubernetes 1.37 evaluates them.
+
+Each helper yields all requirements of one part of a pod, violated or not, such as ``("hostPID: false", True)``. The
+numbers in the tables and conditions are the minor versions of Kubernetes that introduced a rule or allowed a value.
+"""
 
 from __future__ import annotations
 
@@ -77,10 +81,12 @@ def violations(pod: Object, level: str, minor: int) -> list[str]:
 
 
 def _may_be_root(spec: Object, minor: int) -> bool:
+    """Whether the pod has a user namespace, in which root is not the node's root, and the standards allow for that."""
     return minor >= 35 and spec.get("hostUsers") is False
 
 
 def _pod(pod: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]:
+    """The requirements for host namespaces, volumes, sysctls and annotations."""
     spec = pod["spec"]
     for field in ("hostNetwork", "hostPID", "hostIPC"):
         yield f"{field}: false", spec.get(field)
@@ -93,6 +99,7 @@ def _pod(pod: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]
         yield f"no sysctl {sysctl['name']}", SYSCTLS_SINCE.get(sysctl["name"], minor + 1) > minor
 
     for key, value in annotations_of(pod).items():
+        # Before 1.19, seccomp profiles were set by annotations.
         seccomp = (
             minor < 19
             and "seccomp.security.alpha.kubernetes.io/" in key
@@ -144,6 +151,7 @@ def _baseline_container(container: Object, minor: int) -> Iterator[_Requirement]
 def _restricted_container(container: Object, spec: Object, minor: int) -> Iterator[_Requirement]:
     context = {**(spec.get("securityContext") or {}), **(container.get("securityContext") or {})}
     yield "runAsNonRoot: true", not (context.get("runAsNonRoot") or _may_be_root(spec, minor))
+    # The remaining fields exist only on Linux.
     if minor >= 25 and value_at(spec, "os.name") == "windows":
         return
 

@@ -22,6 +22,8 @@ TIMEOUT = 10.0
 TOTAL_TIMEOUT = 240.0
 
 _HUB = "docker.io"
+# [HOST/]REPOSITORY[:TAG][@DIGEST], such as registry.example.com:5000/shop/web:1.2. The first part is a host only if
+# it is localhost, or has a dot or a port.
 _IMAGE = re.compile(
     r"(?:(localhost|[\w-]+(?:\.[\w-]+)+|[\w.-]+:\d+)/)?([a-z0-9][\w.-]*(?:/[a-z0-9][\w.-]*)*)"
     r"(?::(\w[\w.-]*))?(?:@(\w+:[0-9a-f]+))?",
@@ -35,6 +37,8 @@ _ACCEPT = (
 
 
 class Image(NamedTuple):
+    """The parts of an image name. ``reference`` is the digest, or else the tag."""
+
     registry: str
     repository: str
     reference: str
@@ -46,9 +50,11 @@ def parse(name: str) -> Image | None:
     if not match:
         return None
 
-    registry = _canonical(match[1] or _HUB)
-    repository = f"library/{match[2]}" if registry == _HUB and "/" not in match[2] else match[2]
-    return Image(registry, repository, match[4] or match[3] or "latest")
+    host, repository, tag, digest = match.groups()
+    registry = _canonical(host or _HUB)
+    if registry == _HUB and "/" not in repository:
+        repository = f"library/{repository}"
+    return Image(registry, repository, digest or tag or "latest")
 
 
 def read_credentials(path: Path) -> dict[str, str]:
@@ -76,7 +82,10 @@ def _pulled_images(pod: NextPod) -> list[str]:
 
 
 class Registries:
-    """Contacts only the allowed hosts, and follows no redirect. ``all`` excludes loopback, which means the node."""
+    """Asks registries for the manifests of images.
+
+    Contacts only the allowed hosts, and follows no redirect. ``all`` excludes loopback, which means the node.
+    """
 
     def __init__(self, allowed: Collection[str], credentials: Mapping[str, str]) -> None:
         self._allowed = set(map(_canonical, allowed))
@@ -140,6 +149,7 @@ class Registries:
             reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
         if reply.status == 404:
             codes = {error["code"] for error in json.loads(reply.body)["errors"]}
+            # Without a login, NAME_UNKNOWN may also mean a private repository.
             logged_in = image.registry in self._credentials and "Authorization" in headers
             if codes & {"MANIFEST_UNKNOWN", "NOT_FOUND"} or (logged_in and "NAME_UNKNOWN" in codes):
                 return False
@@ -151,6 +161,7 @@ class Registries:
         return True
 
     def _authorize(self, image: Image, challenge: str) -> dict[str, str]:
+        """Returns the header that answers a ``WWW-Authenticate`` challenge. For ``Bearer``, it requests a token."""
         login = self._credentials.get(image.registry)
         basic = {"Authorization": f"Basic {login}"} if login else {}
         if not challenge.lower().startswith("bearer "):
@@ -159,6 +170,7 @@ class Registries:
         fields = dict(re.findall(r'(\w+)="([^"]*)"', challenge))
         realm = urlsplit(fields["realm"])
         host = realm.netloc.rpartition("@")[2]
+        # The registry chooses this host, which would get the user's credentials.
         if not (self._allows(host) or (image.registry, host) == (_HUB, f"auth.{_HUB}")):
             option = commands.command("--check-registry {}", host)
             raise Inconclusive(f"its token service is on another host; allow it with {option}")
@@ -174,6 +186,7 @@ class Registries:
 
     def _require_success(self, image: Image, reply: http_request.Reply) -> None:
         reason = f"the registry responded with status {reply.status}"
+        # Rate limited: the other images of this registry are not requested.
         if reply.status == 429:
             self._unavailable[image.registry] = reason
         if reply.status != 200:

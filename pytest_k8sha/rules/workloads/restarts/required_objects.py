@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod
 
 _CLAIM = "PersistentVolumeClaim"
+# Controllers create these again in every namespace.
 _RECREATED = {("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")}
 _VOLUME_SECRETS = ("controllerPublishSecretRef", "nodeStageSecretRef", "nodePublishSecretRef")
 
@@ -59,13 +60,13 @@ def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[Finding]:
         sources = dict.fromkeys(names, f"ServiceAccount {account}")
 
     results = []
-    extra = missing(pod.spec) - sources.keys()
-    if extra and (mutators := " or ".join(admission.mutators(pod))):
+    injected = missing(pod.spec) - sources.keys()
+    if injected and (mutators := " or ".join(admission.mutators(pod))):
         admitted = admission.admitted_spec(pod)
         if admitted or not uses_account:
             sources = dict.fromkeys(missing(admitted or pod.spec), mutators) | sources
         else:  # the pod may have got it from an earlier version of the service account
-            text = f"the pull secret {', '.join(sorted(extra))} of its newest pod does not exist"
+            text = f"the pull secret {', '.join(sorted(injected))} of its newest pod does not exist"
             results.append(
                 pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}")
             )
@@ -138,9 +139,8 @@ def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list
 def _problems(
     lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str
 ) -> Iterator[Finding]:
-    for (kind, name), needed in grouped(
-        ((kind, name), key) for kind, name, key in required
-    ).items():
+    """Yields a finding for each required object that is missing, lacks a key, or is a claim that cannot be mounted."""
+    for (kind, name), keys in grouped(((kind, name), key) for kind, name, key in required).items():
         label = f"{kind} {name}" if namespace == pod.namespace else f"{kind} {namespace}/{name}"
         try:
             obj = lookup.find(kind, name, namespace)
@@ -155,7 +155,7 @@ def _problems(
                 observation,
                 f"restore {label} before a pod restarts",
             )
-        elif missing := sorted({key for key in needed if Reference(kind, name, key).problem(obj)}):
+        elif missing := sorted({key for key in keys if Reference(kind, name, key).problem(obj)}):
             code = f"missing-key:{kind}/{name}:{','.join(missing)}"
             observation = f"{label} has no key {', '.join(missing)}, so a new pod cannot start"
             yield pod.failed(

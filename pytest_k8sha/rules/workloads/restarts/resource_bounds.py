@@ -13,18 +13,25 @@ def violations(limit_range: Object, spec: Object) -> Iterator[str]:
     """The bounds that a pod violates. The defaults must already be applied to ``spec``."""
     for item in value_at(limit_range, "spec.limits") or ():
         if item.get("type") == "Pod":
-            bare = {**spec, "overhead": None}
+            without_overhead = {**spec, "overhead": None}
             yield from _bounds(
-                item, "the pod", pod_resources.requests(bare), pod_resources.limits(bare)
+                item,
+                "the pod",
+                pod_resources.requests(without_overhead),
+                pod_resources.limits(without_overhead),
             )
         elif item.get("type") == "Container":
-            for c in pod_resources.containers(spec):
+            for container in pod_resources.containers(spec):
                 yield from _bounds(
-                    item, f"container {c['name']}", declared(c, "requests"), declared(c, "limits")
+                    item,
+                    f"container {container['name']}",
+                    declared(container, "requests"),
+                    declared(container, "limits"),
                 )
 
 
 def _bounds(item: Object, part: str, requests: Amounts, limits: Amounts) -> Iterator[str]:
+    """Yields the bounds of one LimitRange item that ``part``, a pod or a container, violates."""
     for name, bound in amounts(item.get("min")).items():
         if name not in requests or min(requests[name], limits.get(name, bound)) < bound:
             yield f"{part} must request at least {show(name, bound)} {name}"
@@ -37,6 +44,8 @@ def _bounds(item: Object, part: str, requests: Amounts, limits: Amounts) -> Iter
         if not (requests.get(name) and limits.get(name)) or limits[name] > bound * requests[name]:
             yield f"{part} must have a {name} limit of at most {float(bound):g} times its request"
 
+    # LimitRanger sets the default limit without looking at the request, and validation then rejects a request above
+    # its limit.
     for name, bound in amounts(item.get("default")).items():
         if limits.get(name) == bound < requests[name]:
             yield f"{part} requests more {name} than the default limit of {show(name, bound)}"

@@ -39,6 +39,7 @@ class TermFilter:
         if term.selects_self:
             counts.update(domains[node] for node in placement if node in eligible)
 
+        # Anti-affinity and host ports allow one pod per domain.
         if not term.is_constraint:
             return {node for node in self.nodes if domains.get(node) in counts}
 
@@ -75,7 +76,8 @@ class OtherPods:
         ]
 
     def _repelling(self, workload: Workload) -> list[Object]:
-        """Anti-affinity is symmetric: the scheduler also enforces the terms of the pods that already run."""
+        """Returns the pods whose anti-affinity selects the workload. Anti-affinity is symmetric: the scheduler also
+        enforces the terms of the pods that already run."""
         pods = []
         for pod, term in self._anti_affinity_terms.matching(workload.labels):
             if workload.namespace in self._namespaces(term, pod["metadata"]["namespace"]):
