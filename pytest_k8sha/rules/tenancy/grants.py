@@ -164,7 +164,7 @@ def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
 def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> _Origin:
     """Returns the role that an aggregated rule comes from, and whether that is a default role of Kubernetes."""
     try:
-        sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair)]
+        sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair, set())]
     except K8shaError:
         return _Origin()
 
@@ -175,18 +175,24 @@ def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> _Orig
 
 
 def _sources(
-    roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair
+    roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair, visited: set[str]
 ) -> Iterator[dict[str, Any]]:
-    """Yields the non-aggregated roles that contribute a matching rule to ``role``."""
+    """Yields the non-aggregated roles that contribute a matching rule to ``role``.
+
+    Roles can aggregate each other, so ``visited`` collects the names of those that were already followed.
+    """
+    visited.add(name_of(role))
     selectors = (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or []
     for other in roles:
-        if name_of(other) != name_of(role) and any(
-            selects(selector, labels_of(other)) for selector in selectors
-        ):
-            if other.get("aggregationRule"):
-                yield from _sources(roles, other, pair)
-            elif any(Rule.of(data).matches(pair) for data in other.get("rules") or []):
-                yield other
+        if name_of(other) in visited:
+            continue
+        if not any(selects(selector, labels_of(other)) for selector in selectors):
+            continue
+
+        if other.get("aggregationRule"):
+            yield from _sources(roles, other, pair, visited)
+        elif any(Rule.of(data).matches(pair) for data in other.get("rules") or []):
+            yield other
 
 
 def is_default(obj: Mapping[str, Any]) -> bool:

@@ -103,10 +103,10 @@ ROLES = [EDIT, role("system:aggregate-to-edit", ACT, **DEFAULTS), role("team-rol
 REASON = 'RBAC: allowed by RoleBinding "devs/acme" of ClusterRole "edit" to Group "acme:devs"'
 
 
-def explained(pair: Pair, reason: str = REASON) -> str:
+def explained(pair: Pair, reason: str = REASON, roles: list[dict[str, Any]] = ROLES) -> str:
     cluster: Any = SimpleNamespace(
         resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT),
-        snapshot=SimpleNamespace(list=lambda *_: ROLES),
+        snapshot=SimpleNamespace(list=lambda *_: roles),
     )
     return grants.explain(cluster, reason, pair)
 
@@ -118,6 +118,12 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
     assert 'aggregates from ClusterRole "team-roles"' in reason
     assert 'remove the rule from ClusterRole "team-roles"' in grants.remedy(reason)
     assert grants.usual_in(["acme"], reason) == ""
+
+
+def test_the_source_of_a_rule_is_found_if_roles_aggregate_each_other() -> None:
+    cycle = [{**role(name), "aggregationRule": EDIT["aggregationRule"]} for name in ("a", "b")]
+    pair = Pair("escalate", "rbac.authorization.k8s.io", "roles")
+    assert 'aggregates from ClusterRole "team-roles"' in explained(pair, roles=[*cycle, *ROLES])
 
 
 def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
