@@ -27,12 +27,16 @@ if TYPE_CHECKING:
 _SET_LATER = frozenset(
     {"nodeName", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
 )
+"""The fields of a pod's spec that admission, the scheduler or a later request sets."""
 _MOUNTED = {"Secret": "secrets", "ConfigMap": "configmaps"}
 
 
 @dataclass
 class Webhook:
-    """``servers`` are the pods without which it rejects every request; None if it does not depend on pods."""
+    """An admission webhook of the source cluster.
+
+    ``servers`` are the pods without which it rejects every request; None if it does not depend on pods.
+    """
 
     configuration: Object
     servers: list[Replica] | None
@@ -40,17 +44,24 @@ class Webhook:
 
 @dataclass
 class Replacement:
+    """The pod that would replace a running one, and what may keep it from starting."""
+
     manifest: Object
     cause: Cause | None = None
     """Why it never becomes ready."""
     conditions: list[str] = field(default_factory=list)
+    """What must be true in the source cluster for it to start, and the copy cannot show."""
     webhooks: list[Webhook] = field(default_factory=list)
+    """The webhooks that would, or might, be called for it."""
     exceeds_quota: bool = False
     """Whether a quota rejects it if only its predecessor is deleted."""
 
 
 class Admission:
-    """Sends one dry-run request for each revision of a workload."""
+    """Asks the API server of the copy whether it would admit the replacements of pods.
+
+    Sends one dry-run request for each revision of a workload.
+    """
 
     def __init__(self, source: Source, client: Client) -> None:
         self._source = source
@@ -67,6 +78,7 @@ class Admission:
         return self._replacements[replica.revision]
 
     def manifest(self, replica: Replica) -> Object:
+        """Returns the pod of a replica with the spec that its replacement would get."""
         return {**replica.pod, "spec": self.replacement(replica).manifest["spec"]}
 
     def _evaluate(self, replica: Replica) -> Replacement:
@@ -86,8 +98,13 @@ class Admission:
                 raise
 
             message = error.message.partition(" is forbidden: ")[2] or error.message
-            is_policy = "ValidatingAdmissionPolicy" in message
-            if "failed to configure" not in message if is_policy else error.status == 403:
+            if "ValidatingAdmissionPolicy" in message:
+                # A policy that cannot be configured, for example without its parameter, has decided nothing.
+                is_denied = "failed to configure" not in message
+            else:
+                is_denied = error.status == 403
+
+            if is_denied:
                 result.cause = Cause("rejected", f"admission rejects a new pod ({message})")
             else:
                 result.conditions.append(
@@ -124,7 +141,7 @@ class Admission:
         priority_class = self._source.find(
             "priorityclasses.scheduling.k8s.io", spec.get("priorityClassName", "")
         )
-        # An earlier global default.
+        # The class was the global default when the pod was created, and has been deleted since.
         if not priority_class and not replica.template.get("priorityClassName"):
             spec.pop("priorityClassName", None)
 
@@ -132,6 +149,7 @@ class Admission:
             key: pod["metadata"].get(key)
             for key in ("labels", "annotations", "ownerReferences", "name")
         }
+        # Admission may depend on who creates the pod, so the request is sent as its controller.
         if not replica.has_operator and (
             account := admission_requests.POD_CONTROLLERS.get(replica.controller)
         ):
@@ -152,6 +170,7 @@ class Admission:
         return {**pod, "spec": {**pod["spec"], **changes}}
 
     def _missing_reference(self, replica: Replica) -> Cause | None:
+        """Returns the cause if a Secret or ConfigMap that the pod needs is missing. Skips kinds that were not read."""
         for reference in pod_references.references(replica.pod["spec"]):
             resource = _MOUNTED.get(reference.kind, "")
             if (
@@ -169,11 +188,13 @@ class Admission:
 
 
 def other_scheduler(replica: Replica) -> str:
+    """Returns the name of the pod's scheduler; empty if it is the default one."""
     name = str(replica.pod["spec"].get("schedulerName") or "")
     return "" if name in DEFAULT_SCHEDULERS else name
 
 
 def _conditions(replica: Replica) -> Iterator[str]:
+    """Yields the assumptions under which the copy shows what happens to a replacement."""
     spec = replica.pod["spec"]
     if replica.has_operator:
         yield f"the operator of {replica.controller} {owner_of(replica.pod)['name']} replaces the pods"
@@ -188,8 +209,10 @@ def _conditions(replica: Replica) -> Iterator[str]:
 
 
 def _without_label_keys(value: Any) -> Any:
-    """The API server has merged these keys into the selectors of the running pod, and would reject them as
-    duplicates."""
+    """Removes ``matchLabelKeys`` and ``mismatchLabelKeys`` at any depth.
+
+    The API server has merged these keys into the selectors of the running pod, and would reject them as duplicates.
+    """
     if isinstance(value, dict):
         return {
             key: _without_label_keys(item)
@@ -202,6 +225,7 @@ def _without_label_keys(value: Any) -> Any:
 
 
 def _webhooks(source: Source) -> Iterator[Webhook]:
+    """Yields the admission webhooks of the source, each with the ready pods behind its Service."""
     for kind in ("mutating", "validating"):
         for configuration in source.snapshot[
             f"{kind}webhookconfigurations.admissionregistration.k8s.io"

@@ -47,8 +47,9 @@ _REQUIRED = (
     *_WORKLOADS,
     "poddisruptionbudgets.policy",
 )
+"""A scenario is inconclusive if one of these resources could not be read."""
 _ADMISSION = ("namespaces", "limitranges", POLICIES, BINDINGS, *control_plane.ADMISSION_PLUGINS)
-"""The API server caches them for admission."""
+"""The resources that the API server caches for admission."""
 _SCHEDULING = (
     *_REQUIRED[1:],
     "replicationcontrollers",
@@ -60,9 +61,9 @@ _ABSENT = (
     "csistoragecapacities.storage.k8s.io",
     "volumeattachments.storage.k8s.io",
 )
-"""Admission or the scheduler would read them in a used copy."""
+"""The resources that are emptied, because admission or the scheduler would read those left in a used copy."""
 _NO_EVENTS = "runtime-config=/v1/events=false,events.k8s.io/v1=false"
-"""The scheduler would write an event for each pod."""
+"""The API server flag that turns events off. The scheduler would write one for each pod."""
 
 
 @dataclass
@@ -100,6 +101,7 @@ def start(
             for component in (CONTROLLER_MANAGER, SCHEDULER, KWOK):
                 faults.kill(component)
 
+            # Drains need the disruption controller. No controller that replaces pods may run.
             Control(Path(state.place)).order(
                 "flag",
                 component=CONTROLLER_MANAGER,

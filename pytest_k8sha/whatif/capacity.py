@@ -1,4 +1,8 @@
-"""For pods that stay Pending: which workloads compete for room, and how many more nodes would be enough."""
+"""For pods that stay Pending: which workloads compete for room, and how many more nodes would be enough.
+
+Nodes like the existing ones are added to the copy in rounds, until the scheduler has placed every pod or more nodes
+stop helping. The scheduler decides; `Capacity._plan` only estimates how many nodes to offer it.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ _CONTESTED = {CAPACITY, "host-port"}
 
 
 def renamed(node: Object, name: str) -> Object:
-    """A node of the same pool and zone."""
+    """Returns a node of the same pool, zone and size as ``node``, with another name."""
     identity = {name_of(node), labels_of(node).get(HOST)}
     labels = {key: name if value in identity else value for key, value in labels_of(node).items()}
     spec = {key: value_at(node, f"spec.{key}") for key in ("taints", "unschedulable")}
@@ -40,12 +44,12 @@ def renamed(node: Object, name: str) -> Object:
 
 
 def shape(node: Object) -> str:
-    """Equal for nodes that differ only in their name."""
+    """Returns a text that is equal for nodes that differ only in their name."""
     return json.dumps(renamed(node, ""), sort_keys=True)
 
 
 class Capacity:
-    """Completes an outcome. It adds nodes to the copy, so it is the last step of a scenario."""
+    """Adds the analysis of Pending pods to an outcome. It adds nodes to the copy, so it is a scenario's last step."""
 
     def __init__(self, state: Rescheduling, outcome: ScenarioOutcome) -> None:
         self._state = state
@@ -107,6 +111,7 @@ class Capacity:
         return placed | self._add_nodes(constrained)
 
     def _mark_order_dependent(self, workloads: set[str], mitigation: str) -> None:
+        """Records that these workloads compete for room, so that any of them may be the one that stays Pending."""
         effects = self._outcome.effects
         for name in workloads & effects.keys():
             effect = effects[name]
@@ -189,6 +194,7 @@ class Capacity:
         for turn in range(_MAX_ROUNDS):
             nodes, waiting = self._plan(waiting, templates, turn)
             zones = {labels_of(node).get(ZONE) for node in nodes}
+            # New nodes in these zones have already been offered without placing a pod.
             if zones <= tried_zones:
                 break
 
@@ -211,6 +217,7 @@ class Capacity:
 
     @cached_property
     def _lost_zones(self) -> set[str]:
+        """The zones in which the scenario leaves no node. Empty if it takes single nodes, which can be replaced."""
         if self._outcome.scenario.by_node_name:
             return set()
         remaining = set(map(self._source.zone_of, self._source.nodes.keys() - self._unavailable))
@@ -291,6 +298,7 @@ class Capacity:
         return NewNodes(self._source.inventory)
 
     def _resizing(self, replica: Replica) -> str:
+        """Returns how a node may get more CPU or memory for a Pending pod; empty if it lacks something else."""
         cause = self._pending[replica]
         if cause.code != CAPACITY or not {"CPU", "memory"}.issuperset(cause.resources):
             return ""
@@ -315,6 +323,7 @@ class Capacity:
         return ""
 
     def _free(self, node: str, replicas: Iterable[Replica]) -> Amounts:
+        """Returns the resources that a node has left with these pods on it."""
         allocatable = value_at(self._source.nodes[node], "status.allocatable") or {}
         free = Counter(
             {name: int(quantity.parse(amount) * 1000) for name, amount in allocatable.items()}

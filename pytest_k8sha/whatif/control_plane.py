@@ -24,7 +24,10 @@ class Members(NamedTuple):
 
 
 class ControlPlane:
-    """Finds the members in static pods, and else in the roles of nodes. A managed control plane has neither."""
+    """The nodes on which etcd and each control plane component run.
+
+    Finds the members in static pods, and else in the roles of nodes. A managed control plane has neither.
+    """
 
     def __init__(self, nodes: Mapping[str, Object], pods: Iterable[Object]) -> None:
         # By component and node: whether its static pod is ready.

@@ -29,7 +29,10 @@ _CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 
 
 class Drain:
-    """After a budget has blocked a node, its pods stay, and the drain continues to find the other blockers."""
+    """Runs one drain or upgrade scenario.
+
+    After a budget has blocked a node, its pods stay, and the drain continues to find the other blockers.
+    """
 
     def __init__(self, state: Rescheduling, scenario: Scenario) -> None:
         self._state = state
@@ -65,12 +68,13 @@ class Drain:
         return ScenarioOutcome(self._scenario, self._state.effects(), blockers)
 
     def _cordon(self, *nodes: str) -> None:
-        """Uncordons the nodes that it cordoned before."""
+        """Cordons exactly these nodes, and uncordons those that it cordoned before."""
         self._placement.taint(self._state.cordoned)
         self._placement.taint(nodes, _CORDON)
         self._state.cordoned = set(nodes)
 
     def _replace(self) -> None:
+        """Schedules the replacements, and reports the status of those that a budget counts."""
         self._placement.write_status(
             [replica for replica in self._state.replace() if self._budgets[replica]]
         )
@@ -155,6 +159,7 @@ class Drain:
             self._blockers[blocker.subject] = blocker
 
     def _evict(self, replica: Replica) -> bool:
+        """Evicts a pod. Returns False if a budget refuses, and raises any other error."""
         error = self._placement.evict(replica)
         if (
             error
@@ -186,7 +191,7 @@ class Drain:
             status = obj.get("status") or {}
             observed = status.get("observedGeneration", 0) >= obj["metadata"].get("generation", 0)
             counted = status.get("currentHealthy") == healthy and not status.get("disruptedPods")
-            # That of the source is redacted, so the controller of the copy replaces it.
+            # The error that came from the source is redacted, so a different one is from the copy's controller.
             error = _sync_error(obj)
             if error:
                 return error != _sync_error(budget)
@@ -280,6 +285,7 @@ def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:
 
 
 def _sync_error(budget: Object) -> str:
+    """Returns why the disruption controller cannot count the pods of a budget; empty if it can."""
     allowed = condition(budget, "DisruptionAllowed")
     if allowed.get("reason") != "SyncFailed":
         return ""

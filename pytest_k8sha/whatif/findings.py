@@ -53,9 +53,12 @@ REMEDIES = {
     "webhook-unavailable": "spread the replicas of the webhook over nodes and zones, and exclude its own namespace "
     "with a namespaceSelector",
 }
+"""The remedy for the code of each cause."""
 
 
 class _Problem(NamedTuple):
+    """A failed or inconclusive result for one object in one scenario."""
+
     subject: str
     verdict: Verdict
     code: str
@@ -104,7 +107,10 @@ def report(
                 judge.skipped(
                     blocker.subject, blocker.condition, code=code, related=blocker.related
                 )
-            elif blocker.refused[0]:
+                continue
+
+            refused_workload, _ = blocker.refused
+            if refused_workload:
                 rows.append(_blocker_row(outcome, blocker))
 
     for problems in groups.values():
@@ -180,6 +186,11 @@ def _report_preemption_risk(
 
 
 def _problems(outcome: ScenarioOutcome, is_selected: Callable[[str], bool]) -> Iterator[_Problem]:
+    """Yields the problems of one scenario.
+
+    Their ranks put the control plane first (-2), then what blocks a drain (-1), then workloads by the share of replicas
+    that remains (about 0 to 1), and last the lack of nodes (above 2).
+    """
     setting = verdicts.setting(outcome.scenario)
     if outcome.control_plane:
         sentence = f"{setting}, the control plane is down: {outcome.control_plane}"
@@ -214,6 +225,7 @@ def _problems(outcome: ScenarioOutcome, is_selected: Callable[[str], bool]) -> I
 
 
 def _scenario_row(outcome: ScenarioOutcome, problems: Sequence[_Problem]) -> dict[str, Any]:
+    """Returns the row of a scenario, which names its worst problem and any lack of nodes. ``problems`` is sorted."""
     sentences = [problem.sentence for problem in problems[:1]]
     if outcome.shortage and any(problem.code == "too-few-nodes" for problem in problems[1:]):
         mitigation = (
@@ -257,9 +269,8 @@ def _effect_row(outcome: ScenarioOutcome, effect: WorkloadEffect) -> dict[str, A
 
 def _blocker_row(outcome: ScenarioOutcome, blocker: Blocker) -> dict[str, Any]:
     name, ready = blocker.refused
-    return _effect_row(
-        outcome, outcome.effects.get(name) or WorkloadEffect(name, ready, ready, ready)
-    ) | {
+    effect = outcome.effects.get(name) or WorkloadEffect(name, ready, ready, ready)
+    return _effect_row(outcome, effect) | {
         "verdict": str(Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED),
         "reason": verdicts.describe_blocker(outcome.scenario, blocker),
         "blocker": str(blocker.subject),

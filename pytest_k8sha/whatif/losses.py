@@ -74,8 +74,11 @@ def _require_fencing(
 
 
 def _zones_without_eviction(state: Rescheduling) -> set[str]:
-    """By default, the node controller evicts nothing from a zone of up to 50 nodes if at least 3 and 55% of them, but
-    not all, are unhealthy."""
+    """Returns the zones in which the pods of lost nodes are not evicted.
+
+    By default, the node controller evicts nothing from a zone of up to 50 nodes if at least 3 and 55% of them, but not
+    all, are unhealthy.
+    """
     nodes = state.source.nodes
     zone_of = state.source.zone_of
     sizes = Counter(map(zone_of, nodes))
@@ -90,7 +93,10 @@ def _zones_without_eviction(state: Rescheduling) -> set[str]:
 
 
 def _is_never_evicted(replica: Replica) -> bool:
-    """The taint eviction controller uses the first toleration that matches."""
+    """Whether a pod stays on an unreachable node without a time limit.
+
+    The taint eviction controller uses the first toleration that matches.
+    """
     for toleration in replica.pod["spec"].get("tolerations") or []:
         if taints.tolerates(toleration, _NO_EXECUTE):
             return toleration.get("tolerationSeconds") is None

@@ -9,13 +9,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
 
 CAPACITY = "insufficient-capacity"
+"""The code of the cause that no node has enough room."""
 FENCING = "the lost node is deleted or tainted out-of-service"
+"""The condition for replacing a pod that may still run on a lost node."""
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """``lose``: the nodes fail at once. ``drain``: all are cordoned, then drained. ``upgrade``: each in turn is
-    drained and uncordoned. ``name`` is a text such as ``zone eu-1a``."""
+    """An event that takes nodes away.
+
+    ``lose``: the nodes fail at once. ``drain``: all are cordoned, then drained. ``upgrade``: each in turn is drained
+    and uncordoned. ``name`` is a text such as ``zone eu-1a``.
+    """
 
     action: Literal["lose", "drain", "upgrade"]
     name: str

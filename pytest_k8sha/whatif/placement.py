@@ -30,7 +30,7 @@ class Pod(NamedTuple):
 
 
 class Placement:
-    """Changes the copy, and remembers how to reset it."""
+    """Creates, evicts and deletes the pods of the copy, changes its nodes, and remembers how to reset both."""
 
     _watch: PodWatch
 
@@ -55,7 +55,10 @@ class Placement:
         )
 
     def open(self) -> None:
-        """The positive control: raises `Inconclusive` unless the API server has the nodes and pods of the source."""
+        """Starts to watch the pods, after a positive control.
+
+        Raises `Inconclusive` unless the API server has the nodes and pods of the source.
+        """
         actual: set[tuple[str, str, bool]] = set()
 
         def collect(page: list[Object]) -> None:
@@ -120,7 +123,7 @@ class Placement:
         )
 
     def evict(self, replica: Replica) -> ApiError | None:
-        """Returns the error with which the eviction API refuses."""
+        """Evicts the pod of a replica. Returns the error if the eviction API refuses."""
         name = self.pods[replica].name
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         try:
@@ -160,7 +163,10 @@ class Placement:
         return unschedulable
 
     def _unscheduled(self, pod: Pod) -> Object:
-        """A pod with the lowest priority has no victims, but the scheduler would search every node for them."""
+        """Returns the manifest of a pod for the scheduler to place, with preemption turned off where it cannot help.
+
+        A pod with the lowest priority has no victims, but the scheduler would search every node for them.
+        """
         priority = pod.manifest["spec"].get("priority") or 0
         self._lowest_priority = min(priority, self._lowest_priority)
         manifest = stripped_objects.pod(pod.manifest, pod.name)
@@ -186,6 +192,7 @@ class Placement:
     @staticmethod
     def _manifest(replica: Replica, pod: Pod) -> Object:
         if not pod.node:
+            # No scheduler has this name, so the pod stays Pending.
             return stripped_objects.pod(pod.manifest, pod.name, schedulerName="none")
         return stripped_objects.pod(pod.manifest, pod.name, ready=replica.ready, nodeName=pod.node)
 

@@ -75,14 +75,14 @@ class PodWatch:
     def _record(self, change: str, pod: Object) -> None:
         name = name_of(pod)
         scheduled = condition(pod, "PodScheduled")
+        # A pod with a nominated node is scheduled again once its victims are gone.
+        is_preempting = bool(value_at(pod, "status.nominatedNodeName"))
         with self._changed:
             if change == "DELETED":
                 self._deleted.append(name)
             elif node := pod["spec"].get("nodeName"):
                 self._decisions[name] = Decision(node)
-            elif scheduled.get("reason") == "Unschedulable" and not value_at(
-                pod, "status.nominatedNodeName"
-            ):
+            elif scheduled.get("reason") == "Unschedulable" and not is_preempting:
                 self._decisions[name] = Decision("", scheduled.get("message", ""))
             else:
                 self._decisions.pop(name, None)

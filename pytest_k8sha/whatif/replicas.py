@@ -65,6 +65,7 @@ class Replica:
 
     @cached_property
     def controller(self) -> str:
+        """The kind of its owner, such as ``ReplicaSet``; empty if it has none."""
         return str(owner_of(self.pod).get("kind", ""))
 
     @cached_property
@@ -87,6 +88,7 @@ class Replica:
 
     @property
     def has_operator(self) -> bool:
+        """Whether its owner is a custom resource. The API groups of the built-in workloads have no dot."""
         return "." in group_of(owner_of(self.pod))
 
     @cached_property
@@ -102,6 +104,7 @@ class Replica:
 
     @cached_property
     def node_bound(self) -> node_bound_pods.NodeBoundPods | None:
+        """The description of its type, if it is one of the known pods that belong to one node."""
         return node_bound_pods.kind_of(self.pod)
 
     @property
@@ -256,6 +259,7 @@ def _replica_count(paths: dict[tuple[str, str], str], obj: Object) -> tuple[int,
 
 
 def _replicas(inventory: Inventory) -> list[Replica]:
+    """Returns a replica for each pod, with the workload under which its loss is reported."""
     replicas = {id(pod): Replica(pod, "", {}) for pod in inventory.pods}
     for owner, pods in unmanaged_pods.by_owner(inventory).items():
         for pod in pods:

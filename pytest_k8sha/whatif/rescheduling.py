@@ -23,7 +23,11 @@ _MAX_ROUNDS = 1000
 
 
 class Rescheduling:
-    """The state of one scenario."""
+    """The state of one scenario: the nodes that are gone, and the replicas that lack a running pod.
+
+    A scenario calls `deleted` for the pods that it removes, `replace` to let the scheduler place new ones, and
+    `effects` for the result.
+    """
 
     def __init__(self, placement: Placement, admission: Admission) -> None:
         self.placement = placement
@@ -38,8 +42,11 @@ class Rescheduling:
         self.pending: dict[Replica, str] = {}
         """Those of them that are unschedulable, with the scheduler's message."""
         self.victims: set[Replica] = set()
+        """The replicas that the scheduler has preempted."""
         self._final: set[Replica] = set()
+        """The missing replicas for which no replacement is tried."""
         self._lowest: dict[str, int] = {}
+        """For each affected workload, the fewest ready replicas so far."""
 
     def deleted(self, replicas: Collection[Replica], cause: Cause | None = None) -> None:
         """Records that pods were deleted. With a cause, they are not replaced."""
@@ -69,6 +76,7 @@ class Rescheduling:
         )
 
     def _schedule(self, batch: dict[Replica, Object]) -> None:
+        """Gives a batch of new pods to the scheduler, and records which are placed, Pending or preempted."""
         messages = self.placement.schedule(batch)
         unavailable = self.lost | self.cordoned
         for replica in batch:
@@ -90,16 +98,17 @@ class Rescheduling:
         if victims:
             self.victims.update(victims)
             self.deleted(victims)
-            self.pending.clear()
+            self.pending.clear()  # the victims may have left room for these too
         elif len(messages) < len(batch):  # the new pods may satisfy the rules of the pending ones
             retried = ("pod affinity", "topology spread")
             self.pending = {
                 r: text
                 for r, text in self.pending.items()
-                if not any(map(text.__contains__, retried))
+                if not any(rule in text for rule in retried)
             }
 
     def _admitted(self, replicas: Iterable[Replica]) -> dict[Replica, Object]:
+        """Returns the new pods that reach the scheduler, and records the cause for the other replicas."""
         batch: dict[Replica, Object] = {}
         for replica in self._in_order(replicas):
             self.missing[replica] = self._rejection(replica, batch)
@@ -109,7 +118,7 @@ class Rescheduling:
 
     def _manifest(self, replica: Replica) -> Object:
         manifest = self.admission.manifest(replica)
-        # Such a pod bypasses the scheduler, and so ignores a cordon.
+        # A pod with nodeName bypasses the scheduler, and so ignores a cordon. This affinity imitates that.
         node = replica.template.get("nodeName")
         if node:
             term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
@@ -121,8 +130,10 @@ class Rescheduling:
         return manifest
 
     def _in_order(self, replicas: Iterable[Replica]) -> list[Replica]:
-        """By priority, as the scheduler's queue. Then small pods come first, which leaves the least room for large
-        ones, and workloads take turns."""
+        """Sorts by priority, as the scheduler's queue does.
+
+        Then small pods come first, which leaves the least room for large ones, and workloads take turns.
+        """
         turns: Counter[str] = Counter()
 
         def key(replica: Replica) -> tuple[float, ...]:
@@ -163,7 +174,10 @@ class Rescheduling:
         return None
 
     def _start_order_cause(self, replica: Replica) -> Cause | None:
-        """A StatefulSet may create a pod only when those with lower ordinals are ready."""
+        """Returns the cause if a pod has to wait for another one of its StatefulSet.
+
+        A StatefulSet may create a pod only when those with lower ordinals are ready.
+        """
         for earlier in stateful_sets.predecessors(self.source, replica):
             if not earlier.ready:
                 text = f"its pods start in order, and {name_of(earlier.pod)} is not ready"
@@ -251,7 +265,10 @@ class Rescheduling:
         effect.webhooks = sorted({hook.configuration["name"] for hook in replacement.webhooks})
 
     def _mark_races_for_quota(self, effects: dict[str, WorkloadEffect]) -> None:
-        """Controllers race for the rest of an exceeded quota, so any of their workloads may be the one that loses."""
+        """Gives the cause ``quota`` to all workloads whose new pods compete for an exceeded quota.
+
+        Controllers race for the rest of an exceeded quota, so any of their workloads may be the one that loses.
+        """
         causes = {
             r.namespace: cause
             for r, cause in self.missing.items()

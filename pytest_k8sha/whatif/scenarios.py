@@ -97,6 +97,7 @@ def upgrade(snapshot: ClusterSnapshot) -> Scenario:
 
 
 def _values(node: Object, key: str) -> list[str]:
+    """Returns the values that a node has for a selector key, which is a label, an alias or ``node``."""
     labels = labels_of(node)
     if key == "node":
         return [name_of(node)]
@@ -104,6 +105,7 @@ def _values(node: Object, key: str) -> list[str]:
 
 
 def _sorted_nodes(snapshot: ClusterSnapshot) -> list[Object]:
+    """Sorts by name, with numbers by their value: node-2 comes before node-10."""
     return sorted(
         snapshot["nodes"],
         key=lambda node: re.sub(r"\d+", lambda number: number[0].zfill(9), name_of(node)),

@@ -54,6 +54,7 @@ class WhatIf:
                 remedy="add --change DIR, or --k8sha-change DIR for pytest",
             )
 
+        # Each module is imported only if its option is given, to keep the start of a command fast.
         for selector in (*self.lose, *self.drain):
             from pytest_k8sha.whatif import scenarios
 

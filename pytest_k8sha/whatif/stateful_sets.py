@@ -26,13 +26,11 @@ def next_pod(source: Source, replica: Replica) -> Object:
     """The running pod; or, if a rollout has not reached it, that pod with the fields of the current template."""
     owner = _owner(source, replica)
     pod = replica.pod
-    is_current = value_at(owner, "status.updateRevision") in {
-        None,
-        labels_of(pod).get("controller-revision-hash"),
-    }
-    if is_current or _ordinal(replica) < (
-        value_at(owner, "spec.updateStrategy.rollingUpdate.partition") or 0
-    ):
+    revision = labels_of(pod).get("controller-revision-hash")
+    is_current = value_at(owner, "status.updateRevision") in {None, revision}
+    # A pod with an ordinal below the partition is created again from the old revision.
+    partition = value_at(owner, "spec.updateStrategy.rollingUpdate.partition") or 0
+    if is_current or _ordinal(replica) < partition:
         return pod
 
     spec = {**pod["spec"], **replica.template}
@@ -43,6 +41,7 @@ def next_pod(source: Source, replica: Replica) -> Object:
 
 
 def _owner(source: Source, replica: Replica) -> Object:
+    """Returns the built-in StatefulSet of a replica; empty if it has none."""
     if replica.controller != "StatefulSet" or replica.has_operator:
         return {}
     return source.find("statefulsets.apps", owner_of(replica.pod)["name"], replica.namespace)

@@ -46,6 +46,7 @@ def pod(original: Object, name: str, *, ready: bool = False, **overrides: Any) -
 
 
 def node(original: Object) -> Object:
+    """Returns a node with only its labels, taints and resources."""
     return {
         "apiVersion": "v1",
         "kind": "Node",
@@ -58,7 +59,7 @@ def node(original: Object) -> Object:
 
 
 def workload(original: Object) -> Object:
-    """Budgets count its replicas, and the scheduler spreads the pods that it selects."""
+    """Returns a workload with only its replica count, which budgets read, and its selector, by which pods spread."""
     metadata = _only(original["metadata"], "name", "namespace", "uid", "ownerReferences")
     spec = _only(original.get("spec") or {}, "replicas", "selector")
     return {**_only(original, "apiVersion", "kind"), "metadata": metadata, "spec": spec}

@@ -32,7 +32,7 @@ def rehearse(
 
 
 class Sweep:
-    """Starts the copy for the first scenario, and keeps it until `close` or an error."""
+    """Runs scenarios on one copy, which starts with the first of them and stays until `close` or an error."""
 
     def __init__(
         self, snapshot: ClusterSnapshot, journal: Journal, used: bare_copy.UsedCopy | None = None
@@ -51,6 +51,7 @@ class Sweep:
         self._stack.close()
 
     def run(self, scenario: Scenario) -> ScenarioOutcome:
+        """Returns the outcome of a scenario. Reuses that of an equivalent one, if one has run."""
         key = self._equivalence(scenario)
         if key not in self._outcomes:
             try:
@@ -63,7 +64,7 @@ class Sweep:
         return replace(self._outcomes[key], scenario=scenario)
 
     def _equivalence(self, scenario: Scenario) -> Hashable:
-        """Equal for the losses of two nodes that have the same labels, taints, size and pods."""
+        """Returns a key that is equal for the losses of two nodes with the same labels, taints, size and pods."""
         if scenario.action != "lose" or not scenario.by_node_name or len(scenario.nodes) > 1:
             return scenario
         (node,) = scenario.nodes
@@ -72,9 +73,8 @@ class Sweep:
             for replica in self.source.by_node[node]
             if "DaemonSet" not in replica.controller
         ]
-        return capacity.shape(self.source.nodes[node]), *sorted(
-            (r.revision, r.ready) for r in replicas
-        )
+        pods = sorted((replica.revision, replica.ready) for replica in replicas)
+        return capacity.shape(self.source.nodes[node]), *pods
 
     def _rehearse(self, scenario: Scenario) -> ScenarioOutcome:
         if not self._started:

@@ -21,14 +21,19 @@ _NOT_READY = (
 def skipped(
     source: Source, nodes: Collection[str], namespaces: Collection[str]
 ) -> Iterator[Finding]:
-    """``nodes`` are lost or drained. A finding repeats for each pod."""
-    for workload in (
-        w for w in source.inventory.scalable if not namespaces or w.namespace in namespaces
-    ):
+    """Yields a skipped finding for the pods whose loss is not judged, with the reason.
+
+    ``nodes`` are lost or drained. A finding repeats for each pod.
+    """
+    for workload in source.inventory.scalable:
+        if namespaces and workload.namespace not in namespaces:
+            continue
         if sum(map(is_ready, source.inventory.pods_of(workload))) < workload.replicas:
             yield Finding.skipped(workload, _NOT_READY, code="not-ready")
 
-    for replica in (r for r in source.replicas if not namespaces or r.namespace in namespaces):
+    for replica in source.replicas:
+        if namespaces and replica.namespace not in namespaces:
+            continue
         if replica.skip_reason:
             namespace = ObjectRef.for_namespace(replica.namespace)
             yield Finding.skipped(
@@ -67,6 +72,7 @@ def _is_retried(job: Object) -> bool:
 
     spec = job["spec"]
     failed = value_at(job, "status.failed") or 0
+    # Kubernetes sets backoffLimit to 6 by default.
     retries: int = spec.get("backoffLimitPerIndex", spec.get("backoffLimit", 6) - failed)
     return retries > 0
 

@@ -68,6 +68,7 @@ def _unpin(spec: Object, *, has_volumes: bool) -> str:
 
 
 def _lacking_resources(message: str) -> list[str]:
+    """Returns the resources in a message such as ``0/3 nodes are available: 3 Insufficient cpu``."""
     lacking = {name for text, name in _SHORTAGES.items() if text in message}
     for name in re.findall(r"Insufficient ([\w./-]*\w)", message):
         lacking.add("CPU" if name == "cpu" else name)
@@ -75,6 +76,7 @@ def _lacking_resources(message: str) -> list[str]:
 
 
 def rule_in(message: str) -> Cause | None:
+    """Returns the placement rule that a message of the scheduler names; None if it names none."""
     return next((cause for text, cause in _RULES.items() if text in message), None)
 
 

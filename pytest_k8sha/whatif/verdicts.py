@@ -1,4 +1,9 @@
-"""Judges the effect of a scenario on a workload, and puts it into words."""
+"""Judges the effect of a scenario on a workload, and puts it into words.
+
+An effect fails if all of several replicas are lost at once, if fewer than half run after rescheduling, or if a pod
+stays missing for a cause that is not `_BY_DESIGN`. So 2 of 3 replicas pass if the third waits for its volume in the
+lost zone, and fail if a quota rejects it.
+"""
 
 from __future__ import annotations
 
@@ -33,16 +38,18 @@ with two of three."""
 
 
 def verdict_of(effect: WorkloadEffect) -> Verdict:
-    """Inconclusive where something that the copy cannot know decides between passed and failed."""
+    """Returns the verdict about a workload in one scenario.
+
+    Inconclusive where something that the copy cannot know decides between passed and failed.
+    """
     if _is_colocated(effect) or (_stays_short(effect) and not effect.mitigation):
         return Verdict.FAILED
 
+    # The conditions matter only if the workload cannot do without its replacements.
     survivors = effect.before - 1 if effect.voluntary else effect.lowest
-    depends = effect.conditions and (
-        not _is_enough(effect, survivors) or _has_no_majority(effect, survivors)
-    )
+    needs_replacements = not _is_enough(effect, survivors) or _has_no_majority(effect, survivors)
     if (
-        depends
+        (effect.conditions and needs_replacements)
         or effect.stays_on_drained_node
         or _stays_short(effect)
         or _has_no_majority(effect, effect.after)
@@ -65,11 +72,15 @@ def code_of(effect: WorkloadEffect) -> str:
 
 
 def _is_colocated(effect: WorkloadEffect) -> bool:
+    """Whether a workload with several replicas loses all of them at once with the nodes."""
     return not (effect.voluntary or effect.preempted) and effect.before > 1 and not effect.lowest
 
 
 def _stays_short(effect: WorkloadEffect) -> bool:
-    """If workloads compete for room, each is judged as the loser, so that the verdict is the same in every run."""
+    """Whether too few replicas run after rescheduling, or one is missing for a cause that is not acceptable.
+
+    If workloads compete for room, each is judged as the loser, so that the verdict is the same in every run.
+    """
     # The shortage has its own finding.
     acceptable = _BY_DESIGN | {CAPACITY} if effect.order_dependent else _BY_DESIGN
     return not _is_enough(effect, effect.remaining) or bool(
@@ -82,6 +93,7 @@ def _is_enough(effect: WorkloadEffect, replicas: int) -> bool:
 
 
 def _has_no_majority(effect: WorkloadEffect, replicas: int) -> bool:
+    """Whether a stateful workload, which may need a quorum, has some replicas but at most half of them."""
     members = max(effect.before, effect.desired)
     return effect.stateful and members > 2 and 0 < 2 * replicas <= members
 

@@ -1,4 +1,9 @@
-"""Writes the manifests of a change to the copy."""
+"""Writes the manifests of a change to the copy.
+
+An update is a three-way merge, as in ``kubectl apply``: if the previous manifest had the labels a and b, the new one
+has a, and a controller added c, the object ends with a and c. The copy holds only redacted values, so a manifest is
+redacted before it is written. `_Versions` names the forms of one object that this involves.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +11,7 @@ import copy
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.changes import tools_of
@@ -36,11 +41,13 @@ if TYPE_CHECKING:
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 DATA = frozenset({("", "Secret"), ("", "ConfigMap")})
+"""The kinds, as (group, kind), that only hold data for pods."""
 _FINALIZED = frozenset(
     {"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"}
 )
 """Their deletion waits for other objects, so the copy keeps them when a tool would recreate them."""
 _NAME = "kubernetes.io/metadata.name"
+"""The label that the API server adds to every namespace."""
 _PATCH_TYPES = {
     "strategic": "application/strategic-merge-patch+json",
     "merge": "application/merge-patch+json",
@@ -66,9 +73,51 @@ def with_valid_data(obj: Object) -> Object:
     return obj
 
 
+@dataclass(frozen=True)
+class _Versions:
+    """The versions of an object that exists before the change."""
+
+    manifest: Object
+    """Its manifest after the change."""
+    desired: Object
+    """The same manifest, redacted. Only this form is written to the copy."""
+    base: Object | None
+    """Its manifest before the change, if the user gave one."""
+    original: Object | None
+    """The object in the source cluster, unredacted, if it is available."""
+    live: Object
+    """The object on the copy, redacted."""
+
+    @cached_property
+    def previous(self) -> Object | None:
+        """The manifest that was applied last: the base, or else what ``kubectl apply`` recorded. None if unknown."""
+        if self.base:
+            return self.base
+
+        recorded = merging.last_applied(self.original) if self.original else None
+        return recorded and untracked(recorded)
+
+    @property
+    def has_declared_values(self) -> bool:
+        """Whether the object already has every value of the manifest. Compares unredacted values if it can."""
+        if self.original:
+            return merging.contains(self.original, self.manifest)
+        return merging.contains(self.live, self.desired)
+
+    @property
+    def seems_unchanged(self) -> bool:
+        """Whether no base shows a change, and the manifest neither sets a new value nor drops an earlier one."""
+        if self.base:
+            return False
+        return self.has_declared_values and merging.contains(self.manifest, self.previous)
+
+
 @dataclass
 class Applier:
-    """``originals`` are the objects of the source before redaction, if available. They are only compared."""
+    """Creates, updates and deletes objects on the copy, and remembers which of them changed.
+
+    ``originals`` are the objects of the source before redaction, if available. They are only compared.
+    """
 
     client: Client
     source: ClusterSnapshot
@@ -151,6 +200,7 @@ class Applier:
                 method, path, body=change.body, query=query, content_type=media_type
             )
         except (ApiError, KindNotServed) as error:
+            # After an earlier change to the same object, a rejection may be the fault of that one.
             if (
                 isinstance(error, KindNotServed)
                 or error.status not in {400, 403, 422}
@@ -170,7 +220,7 @@ class Applier:
             )
 
     def delete(self, obj: Object, *, dry_run: bool = False) -> str:
-        """Returns why admission refuses; empty if it does not."""
+        """Deletes an object, if it exists. Returns why admission refuses; empty if it does not."""
         key = Key.of(obj)
         path = self.client.discovery.find(obj["apiVersion"], key.kind).path(key.namespace, key.name)
         query = {"propagationPolicy": "Background"} | ({"dryRun": "All"} if dry_run else {})
@@ -184,80 +234,84 @@ class Applier:
         return ""
 
     def _write(self, kind: Kind, manifest: Object, base: Object | None) -> str:
-        """Returns the verb of the effect, if any. A conflict with a controller raises a retryable error."""
+        """Creates or updates one object. Returns "created", "changed" or "recreated"; empty if nothing changes.
+
+        A conflict with a controller raises a retryable error.
+        """
         key = Key.of(manifest)
         desired = redacted(manifest)
-        path = kind.path(key.namespace, key.name)
-        original = self.originals.get(key)
         try:
-            live = self.client.get(path)
+            live = self.client.get(kind.path(key.namespace, key.name))
         except ApiError as error:
             if error.status != 404:
                 raise
             if manifest == base and key.kind in {"Job", "Pod"}:
-                return ""
+                return ""  # it may have finished and been removed
             self._send("POST", kind.path(key.namespace), desired)
             return "created"
 
         if manifest == base:
             return ""
+
+        original = self.originals.get(key)
         if any(tool.skips(manifest, live) for tool in tools_of(original or live)):
             raise _Skipped
 
-        recorded = merging.last_applied(original) if original else None
-        previous = base or (recorded and untracked(recorded))
         if not self.originals:
+            # Another process redacted the source, so equal values have other placeholders than ours.
             desired = merging.with_placeholders_of(live, redacted(base or manifest), desired)
 
-        is_contained = (
-            merging.contains(original, manifest) if original else merging.contains(live, desired)
-        )
-        is_opaque = key.group in self.custom_groups or key.kind in {
-            *SERVED_ELSEWHERE,
-            "CustomResourceDefinition",
-        }
-        if is_opaque and is_contained and not base and merging.contains(manifest, previous):
-            is_custom = key.group in self.custom_groups
-            if (
-                is_custom
-                and not previous
-                and not merging.contains(desired.get("spec"), live.get("spec"))
-            ):
+        return self._merge_and_update(kind, _Versions(manifest, desired, base, original, live))
+
+    def _merge_and_update(self, kind: Kind, versions: _Versions) -> str:
+        """Merges a manifest into the object that the copy has. Returns the verb, as `_write` does."""
+        key = Key.of(versions.manifest)
+        live = versions.live
+        desired = versions.desired
+        previous = versions.previous
+
+        # The copy does not hold these kinds as the source does, so the result of a write cannot show a difference.
+        is_custom = key.group in self.custom_groups
+        is_opaque = is_custom or key.kind in {*SERVED_ELSEWHERE, "CustomResourceDefinition"}
+        if is_opaque and versions.seems_unchanged:
+            has_only_declared_fields = merging.contains(desired.get("spec"), live.get("spec"))
+            if is_custom and not previous and not has_only_declared_fields:
                 self.with_extra_fields.append(key)
             return ""
 
-        if (
-            key.kind == "Namespace"
-            and not previous
-            and labels_of(live).keys() - {*labels_of(desired), _NAME}
-        ):
-            self.with_extra_fields.append(key)
+        if key.kind == "Namespace" and not previous:
+            extra_labels = labels_of(live).keys() - {*labels_of(desired), _NAME}
+            if extra_labels:
+                self.with_extra_fields.append(key)
 
-        differs = bool(base) or is_opaque or (key.kind == "ConfigMap" and not is_contained)
+        # Whether it counts as changed even if the copy stores the same object as before.
+        has_new_data = key.kind == "ConfigMap" and not versions.has_declared_values
+        differs = bool(versions.base) or is_opaque or has_new_data
+
         if key.kind == "Pod":  # admission adds to its lists, and little else in it can change
-            desired["spec"], previous = {}, {}
-            differs |= not merging.contains(_images(live), _images(manifest))
+            desired["spec"] = {}
+            previous = {}
+            differs |= not merging.contains(_images(live), _images(versions.manifest))
 
-        body = merging.applied(
-            live, previous and redacted(previous), desired, autoscaled=key in self.autoscaled
-        )
-        return self._update(kind, manifest, live, body, differs=differs)
+        if previous:
+            previous = redacted(previous)
+        body = merging.applied(live, previous, desired, autoscaled=key in self.autoscaled)
+        return self._update(kind, versions.manifest, live, body, differs=differs)
 
     def _update(
         self, kind: Kind, manifest: Object, live: Object, body: Object, *, differs: bool
     ) -> str:
+        """Replaces ``live`` with ``body``, or recreates the object if its deployment tool would. Returns the verb."""
         key = Key.of(manifest)
         original = self.originals.get(key, live)
+        stored = live
         try:
-            stored = (
-                live
-                if body == live
-                else self._send("PUT", kind.path(key.namespace, key.name), body)
-            )
+            if body != live:
+                stored = self._send("PUT", kind.path(key.namespace, key.name), body)
         except _Invalid as error:
-            if "redacted-" in str(error) or not recreation.if_invalid(
-                manifest, original, self.source
-            ):
+            if "redacted-" in str(error):
+                raise  # the source may accept the real value
+            if not recreation.if_invalid(manifest, original, self.source):
                 raise
             self._recreate(kind, manifest, live)
             return "recreated"
@@ -270,7 +324,10 @@ class Applier:
         return "recreated" if key in self.recreated else "changed"
 
     def _recreate(self, kind: Kind, manifest: Object, live: Object) -> None:
-        """A custom resource stays in the copy, where no operator would bring back its dependents."""
+        """Deletes an object and creates it again. For an object that stays, both steps are dry runs.
+
+        A custom resource stays in the copy, where no operator would bring back its dependents.
+        """
         key = Key.of(manifest)
         stays = key.kind in _FINALIZED or key.group in self.custom_groups
         refusal = self.delete(live, dry_run=stays)
@@ -287,16 +344,19 @@ class Applier:
                 raise
 
     def _send(self, method: str, path: str, body: Object, *, dry_run: bool = False) -> Object:
+        """Writes an object and returns it as stored. Raises `_Rejected` if the API server refuses it."""
         query = {"fieldValidation": "Strict"} | ({"dryRun": "All"} if dry_run else {})
         try:
             return dict(self.client.request(method, path, body=body, query=query))
         except ApiError as error:
             if error.status not in {400, 403, 404, 405, 413, 422}:
                 raise
+            # Drops the dump of the whole value, as in "Invalid value: v1.LabelSelector{...}: field is immutable".
             message = re.sub(r"Invalid value: [\w.]*\{.*\}: ", "", error.message.partition("\n")[0])
             raise (_Invalid if error.status == 422 else _Rejected)(message) from None
 
     def _is_served(self, crd: Object) -> bool:
+        """Whether discovery lists every version that a CustomResourceDefinition serves."""
         self.client.discovery.forget()
         served = {
             kind.version for kind in self.client.discovery.kinds if kind.qualified == name_of(crd)
@@ -313,6 +373,7 @@ class Applier:
             )
 
     def _webhooks(self, kind: Kind, obj: Object, verb: str) -> Iterator[str]:
+        """Yields the names of the source's admission webhooks that match the write, or may match it."""
         namespace: Mapping[str, Any] | None = obj if kind.kind == "Namespace" else None
         name = obj["metadata"].get("namespace")
         if name:

@@ -48,6 +48,7 @@ def _volume_for(client: Client, claim: Object) -> Object | None:
 
     storage_class = classes.get(spec.get("storageClassName"), {})
     is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
+    # A class with this provisioner has only volumes that were created by hand.
     driver = storage_class.get("provisioner", "").replace("kubernetes.io/no-provisioner", "")
     # With WaitForFirstConsumer, the scheduler sets this annotation once it has chosen a node.
     node = annotations_of(claim).get("volume.kubernetes.io/selected-node", "")
@@ -65,6 +66,7 @@ def _volume_for(client: Client, claim: Object) -> Object | None:
 
 
 def _is_reserved(volume: Object, claim: Object) -> bool:
+    """Whether the volume names the claim, or is free and named by it."""
     reference = volume["spec"].get("claimRef")
     if reference:
         return all(
@@ -75,6 +77,7 @@ def _is_reserved(volume: Object, claim: Object) -> bool:
 
 
 def _provision(client: Client, claim: Object, driver: str, node: str) -> Object:
+    """Creates a volume for a claim, in the zone of ``node`` if one was selected."""
     name = f"pvc-{claim['metadata']['uid']}"
     spec = {key: claim["spec"][key] for key in ("accessModes", "storageClassName", "volumeMode")}
     spec["capacity"] = claim["spec"]["resources"]["requests"]

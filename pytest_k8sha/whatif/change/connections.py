@@ -1,4 +1,8 @@
-"""The connections between workloads that a change opens or closes, according to the network policies."""
+"""The connections between workloads that a change opens or closes, according to the network policies.
+
+A connection that opens between two teams fails. One that closes fails if it is DNS, or if the earlier policies suggest
+that it is needed; otherwise it is inconclusive, since the copy has no traffic.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +58,7 @@ class _Network:
                 self.ports[workload] = declared_ports(running[0])
 
     def selecting(self, pod: Pod, direction: Direction) -> list[Policy]:
+        """Returns the policies that restrict the traffic of a pod in one direction."""
         return [
             p
             for p in self.policies[pod.namespace.name]
@@ -67,8 +72,9 @@ class _Network:
         return egress + ingress
 
     def view(self, workload: str, directions: Iterable[Direction] = DIRECTIONS) -> object:
-        """All that decides the connections at this end."""
+        """Returns all that decides a workload's connections at its own end, to compare it before and after."""
         pod = self.pods[workload]
+        # Labels such as pod-template-hash change with every rollout.
         labels = {key: value for key, value in pod.labels.items() if not key.endswith("-hash")}
         return (
             replace(pod, labels=labels),
@@ -250,6 +256,7 @@ def _compare(
     if source not in before.ports or target not in before.ports:
         return  # a new workload had no connections
 
+    # A port that the target does not declare is taken to be unused, unless it declares none.
     declared = after.ports[target]
     lost = {port for port in old - new if not declared or (port.protocol, port.start) in declared}
     if not lost:
@@ -275,5 +282,6 @@ def _compare(
 
 
 def _team(namespace: str, teams: Mapping[str, str]) -> str:
+    """Returns how a finding names the owner of a namespace. A namespace without a team counts as its own team."""
     team = teams.get(namespace, PLATFORM if is_system(namespace) else UNASSIGNED)
     return {PLATFORM: PLATFORM, UNASSIGNED: f"namespace {namespace}"}.get(team, f"team {team}")

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 _IMPORTANT = frozenset(
     {"Namespace", "CustomResourceDefinition", "PersistentVolume", "Service", "Ingress", "CronJob"}
 )
+"""The kinds, besides workloads and claims, whose deletion fails the change."""
 _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 _LOST_WITH = {
     "CustomResourceDefinition": ", with all its objects",
@@ -24,6 +25,7 @@ _LOST_WITH = {
     "PersistentVolume": ", which can delete its data",
     "Service": ", and loses its assigned addresses",
 }
+"""For each kind, what is lost when an object is deleted to be created again."""
 _KEEP_OBJECT = (
     "keep the values of its immutable fields. Pause the deployment tool, remove the option that forces its replacement "
     "from both the manifest and the live object, and resume. If the deletion is intended, back up its data and record "
@@ -76,7 +78,7 @@ def _judge_deletion(rehearsal: Rehearsal, key: Key, pruned: set[Key]) -> Finding
     if key.kind == "PersistentVolumeClaim":
         if owner_of(obj).get("kind") == "Pod":  # an ephemeral volume
             return None
-        return harmful(key, f"it is deleted{_volume(rehearsal, obj)}", "claim-deleted")
+        return harmful(key, f"it is deleted{_fate_of_volume(rehearsal, obj)}", "claim-deleted")
 
     if key.kind in _WORKLOADS or (key.kind in {"Pod", "ReplicaSet"} and is_pruned):
         if value_at(obj, "spec.replicas") == 0 or is_terminated(obj):
@@ -94,6 +96,7 @@ def _judge_deletion(rehearsal: Rehearsal, key: Key, pruned: set[Key]) -> Finding
 
 
 def _recreated(rehearsal: Rehearsal) -> Iterator[Finding]:
+    """Yields the objects that lose something because the deployment tool deletes them and creates them again."""
     for key in sorted(
         rehearsal.recreated & rehearsal.before.objects.keys() & rehearsal.after.objects.keys()
     ):
@@ -106,7 +109,7 @@ def _recreated(rehearsal: Rehearsal) -> Iterator[Finding]:
             continue
 
         if key.kind == "PersistentVolumeClaim":
-            loss = _volume(rehearsal, obj)
+            loss = _fate_of_volume(rehearsal, obj)
         elif key.kind in _WORKLOADS and value_at(obj, "spec.replicas") != 0:
             loss = ", and all its pods stop at once"
 
@@ -115,7 +118,8 @@ def _recreated(rehearsal: Rehearsal) -> Iterator[Finding]:
             yield harmful(key, text, "recreated", remedy=_KEEP_OBJECT)
 
 
-def _volume(rehearsal: Rehearsal, claim: Object) -> str:
+def _fate_of_volume(rehearsal: Rehearsal, claim: Object) -> str:
+    """Returns the end of a sentence that says what the deletion of a claim does to its data."""
     name = value_at(claim, "spec.volumeName")
     if not name:
         return "; it has no volume"

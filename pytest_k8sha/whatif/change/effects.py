@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 SERVED_ELSEWHERE = frozenset(
     {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"}
 )
+"""The kinds that send requests to another server, which does not run on the copy."""
 _CONTENT_NOT_EVALUATED = frozenset(
     {"Secret", "ConfigMap", "Ingress", "HorizontalPodAutoscaler", "Pod", "CronJob"}
 )

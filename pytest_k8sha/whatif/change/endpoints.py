@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 
 def effects(rehearsal: Rehearsal) -> Iterator[Finding]:
+    """Yields the Services whose endpoints or ports change. The loss of more than half of the endpoints fails."""
     rehearsal.require("services")
     before = dict(_services(rehearsal.before))
     after = dict(_services(rehearsal.after))
@@ -44,10 +45,13 @@ def effects(rehearsal: Rehearsal) -> Iterator[Finding]:
 def _ports(
     key: Key, before: tuple[Object, list[Object]], after: tuple[Object, list[Object]]
 ) -> Iterator[Finding]:
-    ports = {(port["port"], port["protocol"]): port for port in after[0].get("ports") or ()}
-    for old in before[0].get("ports") or ():
+    """Yields the ports of a Service that are removed, or whose target port the pods lack after the change."""
+    old_spec, old_pods = before
+    new_spec, new_pods = after
+    ports = {(port["port"], port["protocol"]): port for port in new_spec.get("ports") or ()}
+    for old in old_spec.get("ports") or ():
         number = old["port"]
-        count = _declaring(before[1], old)
+        count = _declaring(old_pods, old)
         new = ports.get((number, old["protocol"]))
         if not new:
             yield Finding.inconclusive(
@@ -55,10 +59,11 @@ def _ports(
             )
             continue
 
+        # A named target port reaches only the pods that declare it. A number reaches every pod, declared or not.
         target = new["targetPort"]
-        remaining = _declaring(after[1], new)
+        remaining = _declaring(new_pods, new)
         if isinstance(target, str):
-            count = count if isinstance(old["targetPort"], str) else len(before[1])
+            count = count if isinstance(old["targetPort"], str) else len(old_pods)
             if _is_drop(count, remaining):
                 text = f"{count} → {remaining} endpoints on port {number}: pods lack a port named {target}"
                 yield harmful(key, text, f"endpoints-lost:{number}")

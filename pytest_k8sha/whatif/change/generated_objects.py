@@ -21,11 +21,14 @@ _INSTALLERS = re.compile(r"Helm(Release|Chart)|Kustomization|Application(Set)?")
 
 
 def may_generate(resource: Object, target: Key, existing: Object | None) -> bool:
-    """An operator takes the name of an object from a field of its resource, or derives it from the resource's name."""
+    """Whether the operator of ``resource`` may create ``target``. ``existing`` is that object, if there is one.
+
+    An operator takes the name of an object from a field of its resource, or derives it from the resource's name.
+    """
     key = Key.of(resource)
     values = set(_strings(resource))
-    is_near = not (key.namespace and target.namespace) or target.namespace in values
-    if not is_near or _PASSIVE.fullmatch(key.kind):
+    may_reach_namespace = not (key.namespace and target.namespace) or target.namespace in values
+    if not may_reach_namespace or _PASSIVE.fullmatch(key.kind):
         return False
 
     owner = owner_of(existing) if existing else {}
@@ -39,6 +42,7 @@ def may_generate(resource: Object, target: Key, existing: Object | None) -> bool
 
 
 def _strings(value: Any) -> Iterator[str]:
+    """Yields every string value of an object, except those of labels and label selectors."""
     if isinstance(value, dict):
         value = [item for name, item in value.items() if name not in {"labels", "matchLabels"}]
     if isinstance(value, list):

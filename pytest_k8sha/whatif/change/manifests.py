@@ -50,6 +50,7 @@ class Key(NamedTuple):
 
 
 def index(snapshot: ClusterSnapshot) -> dict[Key, Object]:
+    """Returns all objects of a snapshot by their key."""
     return {Key.of(obj): obj for objects in snapshot.objects.values() for obj in objects}
 
 
@@ -86,6 +87,7 @@ def load(path: Path, *, allow_empty: bool = False) -> list[Object]:
 
             key = Key.of(obj)
             earlier, location = first.setdefault(key, (obj, f"{file}:{line}"))
+            # Objects with generateName have no name, so equal keys do not make them duplicates.
             if earlier is obj or not key.name:
                 objects.append(obj)
             elif earlier != obj:
@@ -102,7 +104,10 @@ def load(path: Path, *, allow_empty: bool = False) -> list[Object]:
 
 
 def _files(path: Path) -> Iterator[Path]:
-    """A folder that cannot be read is an error, since its objects would be pruned."""
+    """Yields the file itself, or the YAML and JSON files below a folder, except hidden ones.
+
+    A folder that cannot be read is an error, since its objects would be pruned.
+    """
     try:
         if not path.is_dir():
             yield path
@@ -121,6 +126,7 @@ def _files(path: Path) -> Iterator[Path]:
 
 
 def _with_lines(file: Path) -> Iterator[tuple[Object, int]]:
+    """Yields each object of a file with its line number. The items of a List count as objects."""
     for document, lines in manifests.parse_file(file, []):
         if document:
             is_list = document["kind"].endswith("List") and "items" in document
@@ -129,6 +135,7 @@ def _with_lines(file: Path) -> Iterator[tuple[Object, int]]:
 
 
 def _shape_errors(obj: Object) -> Iterator[tuple[str, str]]:
+    """Yields the field and the problem for each value of a type or form that the rehearsal cannot process."""
     if group_of(obj) in BUILT_IN_GROUPS:
         for field in ("spec", "data", "binaryData"):
             if not isinstance(obj.get(field), dict | None):

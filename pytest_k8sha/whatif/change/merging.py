@@ -1,4 +1,9 @@
-"""Computes the object that results from applying a manifest. The copy has no managedFields for a server-side apply."""
+"""Computes the object that results from applying a manifest. The copy has no managedFields for a server-side apply.
+
+The merge has three inputs: ``live`` is the object, ``previous`` the manifest that was applied last, and ``desired`` the
+new one. With live {a, b, c}, previous {a, b} and desired {a}, the result is {a, c}: the change removes b, and someone
+else added c. Containers are merged by name, and every other list is replaced.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,9 @@ _ASSIGNED = {
 }
 """The fields that controllers or admission set if a manifest omits them."""
 _NEVER_REPLACED = frozenset({"Job", "Namespace", "Node"})
+"""The kinds of which no field is removed if the previous manifest is unknown."""
 _UNIONS = frozenset({"strategy", "updateStrategy"})
+"""The fields that are replaced as a whole, because their type decides which other keys are valid."""
 _CONTAINERS = ("containers", "initContainers")
 
 
@@ -51,6 +58,7 @@ def declared(manifest: Object) -> Object:
 
 
 def last_applied(live: Object) -> Object | None:
+    """Returns the manifest that ``kubectl apply`` recorded in an object; None if there is no valid one."""
     try:
         manifest = json.loads(
             annotations_of(live).get("kubectl.kubernetes.io/last-applied-configuration", "")
@@ -66,8 +74,11 @@ def last_applied(live: Object) -> Object | None:
 def applied(
     live: Object, previous: Object | None, desired: Object, *, autoscaled: bool = False
 ) -> Object:
-    """Removes the fields that ``previous`` has and ``desired`` lacks. Without ``previous``, the manifest is taken to
-    own all fields except metadata and those that Kubernetes assigns."""
+    """Returns ``live`` after ``desired`` is applied to it. An autoscaled workload keeps its number of replicas.
+
+    Removes the fields that ``previous`` has and ``desired`` lacks. Without ``previous``, the manifest is taken to own
+    all fields except metadata and those that Kubernetes assigns.
+    """
     result: Object = copy.deepcopy(
         _merge(live, _presumed(live, desired) if previous is None else previous, desired)
     )
@@ -79,6 +90,7 @@ def applied(
         and value_at(live, "spec.replicas") is not None
     ):
         result["spec"]["replicas"] = live["spec"]["replicas"]
+    # A controller writes the rules of an aggregated ClusterRole.
     if result.get("aggregationRule"):
         result["rules"] = live.get("rules")
     return result
@@ -94,7 +106,10 @@ def contains(live: Any, desired: Any) -> bool:
 
 
 def with_placeholders_of(live: Any, previous: Any, desired: Any) -> Any:
-    """For a copy that another process redacted: a value that equals that of ``previous`` gets the live placeholder."""
+    """Returns ``desired`` with the placeholders of ``live`` for the redacted values that do not change.
+
+    For a copy that another process redacted: a value that equals that of ``previous`` gets the live placeholder.
+    """
     if type(live) is not type(desired) or type(previous) is not type(desired):
         return desired
     if isinstance(desired, dict):
@@ -104,11 +119,8 @@ def with_placeholders_of(live: Any, previous: Any, desired: Any) -> Any:
         }
 
     if isinstance(desired, list):
-        return list(
-            with_placeholders_of(
-                *(dict(enumerate(items)) for items in (live, previous, desired))
-            ).values()
-        )
+        by_index = [dict(enumerate(items)) for items in (live, previous, desired)]
+        return list(with_placeholders_of(*by_index).values())
 
     is_equal = isinstance(desired, str) and PLACEHOLDER.sub("*", desired) == PLACEHOLDER.sub(
         "*", live
@@ -117,6 +129,7 @@ def with_placeholders_of(live: Any, previous: Any, desired: Any) -> Any:
 
 
 def _presumed(live: Object, desired: Object) -> Object:
+    """Returns a stand-in for an unknown previous manifest: ``live`` without the fields that others usually set."""
     if live["kind"] in _NEVER_REPLACED:
         return {}
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Namespaces:
-    """``default`` is the namespace for such manifests; empty if there are none."""
+    """Chooses one namespace for the manifests that lack one. ``default`` is that namespace; empty if none does."""
 
     def __init__(
         self, manifests: Sequence[Object], kinds: Iterable[Kind], live: Collection[Key]
@@ -36,11 +36,12 @@ class Namespaces:
         self.default = _infer(namespaced, live)
 
     def assign(self, manifests: Iterable[Object]) -> dict[Key, Object]:
+        """Returns the manifests by key, each with a namespace exactly if its kind is namespaced or unknown."""
         result = {}
         for manifest in manifests:
             key = Key.of(manifest)
             obj = {**manifest, "metadata": dict(manifest["metadata"])}
-            if self._namespaced.get(key[:2], True):
+            if self._namespaced.get((key.group, key.kind), True):
                 obj["metadata"]["namespace"] = key.namespace or self.default
             else:
                 obj["metadata"].pop("namespace", None)
@@ -57,8 +58,9 @@ def _infer(keys: Collection[Key], live: Collection[Key]) -> str:
     counts = Counter(key.namespace for key in live if key._replace(namespace="") in incomplete)
     best = {name for name, count in counts.items() if count == max(counts.values())}
     explicit = {key.namespace for key in keys} - {""}
+    # Prefer a namespace that both has the objects and is named by other manifests.
     candidates = sorted(best & explicit or best or explicit or {"default"})
-    if candidates[1:]:
+    if len(candidates) > 1:
         raise Inconclusive(
             f"{min(incomplete)} has no namespace, and could belong to {' or '.join(candidates)}",
             remedy="set metadata.namespace in the rendered manifests",

@@ -50,14 +50,18 @@ class Trial:
     shared_effects: list[Finding] = field(default_factory=list)
     """The failed effects on other objects, which it causes alone or together with other patches."""
     drain_gain: str = ""
+    """How it improves an upgrade, as a sentence; empty if it does not."""
     loss_gain: str = ""
+    """How it improves the loss of a zone or node, as a sentence; empty if it does not."""
 
     @property
     def failure(self) -> Finding | None:
+        """The first failed effect, if there is one."""
         return next((effect for effect in self.effects if effect.verdict is Verdict.FAILED), None)
 
     @cached_property
     def targets(self) -> set[str]:
+        """The names of the objects that the patch changes."""
         return {str(Key.of_change(change)) for change in self.fix.changes}
 
 
@@ -70,7 +74,10 @@ def places_pods(fix: Fix) -> bool:
 
 
 class PatchRehearsal:
-    """Each `run` has a new copy. The cluster itself is only read. ``earlier`` has run scenarios on the cluster."""
+    """Rehearses the patches of fixes on a copy of a cluster.
+
+    Each `run` has a new copy. The cluster itself is only read. ``earlier`` has run scenarios on the cluster.
+    """
 
     def __init__(
         self, cluster: Cluster, journal: Journal, earlier: sweep.Sweep | None = None
@@ -79,7 +86,7 @@ class PatchRehearsal:
         self._journal = journal
         self._earlier = earlier
         self._source = rehearsal.source_of(cluster, earlier.source.snapshot if earlier else None)
-        # To track managers slows every rollout.
+        # The API server tracks field managers only for objects that have some, and that slows every rollout.
         for resource in WORKLOADS.keys() & self._source.objects.keys():
             self._source.objects[resource] = [
                 {**obj, "metadata": {**obj["metadata"], "managedFields": None}}
@@ -124,14 +131,16 @@ class PatchRehearsal:
     def _losses_and_drains(
         self, result: Rehearsal, trials: Sequence[Trial], copy: UsedCopy
     ) -> list[Finding]:
+        """Runs each zone loss, each node loss and an upgrade, with and without the patches. Returns what gets worse."""
         snapshot = result.before.snapshot
         zones = scenarios.zones(snapshot)
         selected = [
-            *(zones if zones[1:] else ()),
+            *(zones if len(zones) > 1 else ()),
             *scenarios.nodes(snapshot),
             scenarios.upgrade(snapshot),
         ]
         after = sweep.rehearse(result.after.snapshot, selected, self._journal, copy)
+        # The outcomes of the earlier sweep apply only if the pods have not moved since.
         if self._earlier and _pods(self._earlier.source) == _pods(result.before.source):
             with closing(self._earlier) as earlier:
                 self._before = list(map(earlier.run, selected))
@@ -187,7 +196,10 @@ def _set_drain_gains(
 
 
 def _replicas(state: State, outcomes: Sequence[ScenarioOutcome]) -> _Replicas:
-    """Takes the worst zone and the worst node, since a rollout moves pods. Zones come first."""
+    """Returns the fewest ready replicas of each workload for each type of event.
+
+    Takes the worst zone and the worst node, since a rollout moves pods. Zones come first.
+    """
     by_event = grouped((_event_of(outcome), outcome) for outcome in outcomes)
     result: _Replicas = {}
     for event, group in by_event.items():
@@ -209,10 +221,13 @@ def _event_of(outcome: ScenarioOutcome) -> str:
 
 
 def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterator[Finding]:
-    """A workload whose rules of placement are unchanged may share a zone after any rollout, so that does not count."""
+    """Yields the workloads that keep fewer ready replicas in an event than without the patches.
+
+    A workload whose rules of placement are unchanged may share a zone after any rollout, so that does not count.
+    """
     for (event, workload), (lowest, after) in new.items():
         was_lowest, was_after = old.get((event, workload), (0, 0))
-        is_moved = resilience.placement(result.before, workload) != resilience.placement(
+        has_new_placement = resilience.placement(result.before, workload) != resilience.placement(
             result.after, workload
         )
         if after < was_after:
@@ -221,7 +236,7 @@ def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterat
                 f"it has {after} ready replicas after {event}, instead of {was_after}",
                 "worse",
             )
-        elif is_moved and was_lowest and not lowest:
+        elif has_new_placement and was_lowest and not lowest:
             yield harmful(
                 workload,
                 f"it has no ready replica during {event}, instead of {was_lowest}",

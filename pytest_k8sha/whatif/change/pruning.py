@@ -1,4 +1,8 @@
-"""Decides which objects a change deletes."""
+"""Decides which objects a change deletes.
+
+With a base, those are the objects of the base that the new manifests lack. Without one, the scope is inferred: if a
+manifest matches an object of a Helm release, for example, the manifests are taken to be that whole release.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +32,8 @@ _API_SERVICE = Key("", "Service", "default", "kubernetes")
 
 
 class Pruning(NamedTuple):
+    """The objects that a change deletes. ``scope`` describes the objects that were considered."""
+
     scope: str
     deleted: list[Key]
     kept: list[Key]
@@ -35,6 +41,7 @@ class Pruning(NamedTuple):
 
 
 def is_hook(obj: Object) -> bool:
+    """Whether a deployment tool runs the object as a hook, which is never pruned."""
     return any(tool.is_hook(obj) for tool in tools_of(obj))
 
 
@@ -131,7 +138,11 @@ def _derive_scope(
 
 
 def _declared(live: Mapping[Key, Object]) -> Iterator[tuple[Key, Object]]:
-    """Omits the objects that controllers generate, which can inherit tracking labels."""
+    """Yields the objects that may come from a manifest.
+
+    Omits the objects that controllers generate, which can inherit tracking labels.
+    """
+    # A StatefulSet names its claims TEMPLATE-STATEFULSET-ORDINAL, and by default does not own them.
     claims = {
         (key.namespace, f"{name_of(template)}-{key.name}")
         for key, obj in live.items()
@@ -148,19 +159,24 @@ def _declared(live: Mapping[Key, Object]) -> Iterator[tuple[Key, Object]]:
 
 
 def _home(key: Key) -> str:
+    """Returns the namespace of an object, or its own name if it is a Namespace."""
     return key.name if key.kind == "Namespace" else key.namespace
 
 
 def _source(obj: Object) -> str:
+    """Returns the release, application or ApplySet that tracks an object; empty if none does."""
     apply_set = labels_of(obj).get("applyset.kubernetes.io/part-of")
     return managed_by(obj) or (f"ApplySet {apply_set}" if apply_set else "")
 
 
 def _by_kind(objects: Mapping[Key, Object]) -> ObjectsOfKind:
     return cache(
-        lambda group, kind: [obj for key, obj in objects.items() if key[:2] == (group, kind)]
+        lambda group, kind: [
+            obj for key, obj in objects.items() if (key.group, key.kind) == (group, kind)
+        ]
     )
 
 
 def _is_kept(obj: Object, objects: ObjectsOfKind) -> bool:
+    """Whether its deployment tool exempts an object from pruning."""
     return any(tool.keeps(tool.with_options(obj, obj, objects)) for tool in tools_of(obj))

@@ -136,6 +136,7 @@ def source_of(cluster: Cluster, snapshot: ClusterSnapshot | None = None) -> Clus
 
 @contextmanager
 def copy_of(cluster: Cluster, source: ClusterSnapshot, journal: Journal) -> Iterator[Cluster]:
+    """Starts a temporary copy from ``source``, and removes it on exit."""
     with provider.temporary_twin(source, journal) as state:
         yield Cluster(
             state,
@@ -164,6 +165,7 @@ def settle(
 def _apply(
     applier: Applier, result: Rehearsal, desired: dict[Key, Object], base: Mapping[Key, Object]
 ) -> None:
+    """Applies all manifests in order, and adds the findings to ``result``."""
     relaxed, unenforced = _relaxed_policies(applier.source, desired)
     # A policy that the change leaves alone must still equal its base after it is relaxed.
     base = dict(base)
@@ -225,9 +227,8 @@ def _relaxed_policies(
 
     policies.relax(snapshot)
     objects = (*snapshot[policies.POLICIES], *snapshot[policies.BINDINGS])
-    return {Key.of(obj): obj for obj in objects if Key.of(obj) in desired}, policies.unenforced(
-        snapshot
-    )
+    relaxed = {Key.of(obj): obj for obj in objects if Key.of(obj) in desired}
+    return relaxed, policies.unenforced(snapshot)
 
 
 def _originals(cluster: Cluster) -> dict[Key, Object]:
@@ -241,6 +242,7 @@ def _originals(cluster: Cluster) -> dict[Key, Object]:
 
 
 def _autoscaled(objects: Mapping[Key, Object]) -> Iterator[Key]:
+    """Yields the workloads that a HorizontalPodAutoscaler scales."""
     for key, obj in objects.items():
         if key.kind == "HorizontalPodAutoscaler" and isinstance(
             target := value_at(obj, "spec.scaleTargetRef"), dict
@@ -254,7 +256,10 @@ def _autoscaled(objects: Mapping[Key, Object]) -> Iterator[Key]:
 
 
 def _prune(applier: Applier, result: Rehearsal) -> set[Key]:
-    """Deletes the dependents too, since no operator removes the finalizers of their owners on the copy."""
+    """Deletes the pruned objects from the copy, and returns the keys of all that is deleted.
+
+    Deletes the dependents too, since no operator removes the finalizers of their owners on the copy.
+    """
     live = result.before.objects
     accepted = []
     for key in filter(live.__contains__, result.pruning.deleted):
@@ -274,6 +279,11 @@ def _prune(applier: Applier, result: Rehearsal) -> set[Key]:
 
 
 def read_state(twin: Cluster, source: ClusterSnapshot, deleted: Collection[Key] = ()) -> State:
+    """Reads the objects of the copy, and asks admission whether it would accept a new pod of each workload.
+
+    Objects that are terminating, or that ``deleted`` covers, are left out: their finalizers may never be removed on the
+    copy.
+    """
     twin.snapshot.forget()
     copied = reader.read(twin.snapshot, source.source)
     namespaces = {key.name for key in deleted if key.kind == "Namespace"}
@@ -294,6 +304,7 @@ def read_state(twin: Cluster, source: ClusterSnapshot, deleted: Collection[Key] 
     admission = Admission(state.source, twin.client)
     for workload, replicas in state.replicas.items():
         pod = replicas[0].pod
+        # The running pod still exists, so its name would conflict.
         renamed = {
             **pod,
             "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-next"},

@@ -26,6 +26,7 @@ _PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstrai
 
 
 def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Finding]:
+    """Yields the workloads that survive the loss of a zone less well, and the objects that newly block a drain."""
     zones = scenarios.zones(rehearsal.before.snapshot)
     if len(zones) < 2:
         yield Finding.skipped("the loss of a zone", "the cluster has fewer than 2 zones")
@@ -113,6 +114,7 @@ def _zones(
 
 
 def _severity(effect: outcomes.WorkloadEffect) -> tuple[int, bool, int]:
+    """Returns a key that sorts worse effects last: by verdict, then by no replica left, then by the lowest count."""
     return (
         _RANK[verdicts.verdict_of(effect)],
         not (effect.after or effect.order_dependent),
@@ -123,11 +125,14 @@ def _severity(effect: outcomes.WorkloadEffect) -> tuple[int, bool, int]:
 def _worst(
     results: Iterable[outcomes.ScenarioOutcome],
 ) -> dict[str, tuple[outcomes.ScenarioOutcome, outcomes.WorkloadEffect]]:
+    """Returns the worst effect on each workload, with the outcome that has it."""
     pairs = [(outcome, effect) for outcome in results for effect in outcome.effects.values()]
-    return {pair[1].workload: pair for pair in sorted(pairs, key=lambda pair: _severity(pair[1]))}
+    worst_last = sorted(pairs, key=lambda pair: _severity(pair[1]))
+    return {effect.workload: (outcome, effect) for outcome, effect in worst_last}
 
 
 def placement(state: State, workload: str) -> Object:
+    """Returns the number of a workload's pods and the rules that place them; empty if it has no pods."""
     replicas = state.replicas.get(workload)
     if not replicas:
         return {}

@@ -121,6 +121,7 @@ def _has_update_failure(state: State, workload: str, code: str) -> bool:
 
 
 def _pull_secrets(rehearsal: Rehearsal) -> Iterator[Finding]:
+    """Yields the workloads whose pull secret the change deletes, or adds as a reference without the Secret."""
     before = rehearsal.before
     after = rehearsal.after
 
@@ -183,7 +184,10 @@ def _claims(state: State, workload: str) -> set[str]:
 
 
 def _kubelet_rejections(key: Key, state: State) -> set[Finding]:
-    """The copy has no kubelets, so every scheduled pod becomes ready there."""
+    """Returns the reasons for which a kubelet would refuse to start the pods of a workload.
+
+    The copy has no kubelets, so every scheduled pod becomes ready there.
+    """
     spec = value_at(state.objects.get(key), "spec")
     template = value_at(spec, "template") or value_at(spec, "jobTemplate.spec.template")
     if not value_at(template, "spec.containers"):

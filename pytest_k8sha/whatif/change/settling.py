@@ -36,6 +36,7 @@ _POLICY_REFRESH = 1.5
 _RETRY = 12.0
 """Seconds without progress after which a blocked rollout is stuck. The scheduler retries within 10 seconds."""
 _STALL = 120.0
+"""Seconds without progress after which the rehearsal gives up on an object that is still being processed."""
 _TIMEOUT = 1800.0
 
 
@@ -90,6 +91,7 @@ class Progress:
                     if owner.get("kind") == "Pod"
                     else None
                 )
+                # The claim of an ephemeral volume waits for the garbage collector once its pod is gone.
                 is_busy = pod is not None and pod not in self.objects and not is_being_deleted(obj)
             else:
                 is_busy = not _is_observed(obj) and (not old or old["spec"] != obj["spec"])
@@ -131,7 +133,7 @@ class Progress:
 def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
     """Returns the rollouts that are stuck, each with the reason. Raises `Inconclusive` if the copy does not settle."""
     deadline = clock.Deadline(_TIMEOUT)
-    versions = None
+    last_seen = None
     while True:
         progress = Progress(client)
         for key, obj in progress.objects.items():
@@ -140,14 +142,15 @@ def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
 
         busy = next(progress.busy(before), None)
         stuck = progress.unfinished(before)
+        # Any change to this counts as progress, and starts the quiet period again.
         current = (
             busy,
             {*stuck},
             {(_uid(obj), is_serving(obj)) for obj in progress.objects.values()},
         )
-        if current != versions:
+        if current != last_seen:
             when_idle = _RETRY if stuck else _POLICY_REFRESH
-            versions = current
+            last_seen = current
             quiet = clock.Deadline(_STALL if busy else when_idle)
         if quiet.passed and not busy:
             return stuck
@@ -166,12 +169,14 @@ def _uid(obj: Object) -> str:
 
 
 def _is_observed(obj: Object) -> bool:
+    """Whether the controller of an object has seen its current spec."""
     return bool(
         (value_at(obj, "status.observedGeneration") or 0) >= obj["metadata"].get("generation", 0)
     )
 
 
 def _is_complete(workload: Object) -> bool:
+    """Whether the rollout of a workload has finished, or is paused."""
     spec = workload["spec"]
     status = defaultdict(int, workload.get("status") or {})
     if workload["kind"] == "DaemonSet":
@@ -183,6 +188,7 @@ def _is_complete(workload: Object) -> bool:
         ready = status["readyReplicas"]
         updated = status["updatedReplicas"]
 
+    # A StatefulSet does not update the pods with an ordinal below its partition.
     partition = value_at(spec, "updateStrategy.rollingUpdate.partition") or 0
     is_updated = is_manual(workload) or updated >= desired - partition
     return bool(
@@ -199,6 +205,7 @@ def is_manual(workload: Object) -> bool:
 
 
 def waits_for_add_on(pod: Object) -> bool:
+    """Whether a pod has a scheduling gate or another scheduler, neither of which the copy handles."""
     return (
         bool(pod["spec"].get("schedulingGates"))
         or pod["spec"].get("schedulerName") != "default-scheduler"
@@ -206,6 +213,7 @@ def waits_for_add_on(pod: Object) -> bool:
 
 
 def _pending_reason(pod: Object) -> str:
+    """Returns why a pod has no node; empty if it has one, or if the scheduler has not decided yet."""
     if pod["spec"].get("nodeName"):
         return ""
 

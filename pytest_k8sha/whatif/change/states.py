@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 @dataclass
 class State:
+    """The objects of the copy at one time, and what is derived from them."""
+
     snapshot: ClusterSnapshot
     network: Rules
     rejections: dict[str, str] = field(default_factory=dict)
@@ -60,26 +62,32 @@ class State:
 
 @dataclass
 class Rehearsal:
+    """All that was observed when a change was applied. ``after`` is ``before`` itself if nothing changed."""
+
     before: State
     after: State
     pruning: Pruning
     applied: list[Finding] = field(default_factory=list)
+    """The findings about the writes and deletions themselves."""
     changed: set[Key] = field(default_factory=set)
     """The objects that were created or updated."""
     recreated: set[Key] = field(default_factory=set)
     """The objects that the deployment tool deletes and creates again."""
     custom_groups: set[str] = field(default_factory=set)
+    """The API groups that CustomResourceDefinitions define."""
     data: dict[Key, Object] = field(default_factory=dict)
     """The Secrets and ConfigMaps with keys in the manifests, redacted."""
     custom_resources: list[Object] = field(default_factory=list, repr=False)
-    """The unredacted manifests of those that may have changed, even if the copy could not store them."""
+    """The unredacted manifests of the custom resources that may have changed, even if the copy could not store them."""
     stuck: dict[Key, str] = field(default_factory=dict)
+    """The workloads whose rollout cannot finish, each with the reason."""
     preempted: set[str] = field(default_factory=set)
-    """The uids of pods."""
+    """The uids of the pods that the scheduler preempted."""
     copy: UsedCopy | None = None
     """The changed copy, if it still runs."""
 
     def require(self, *resources: str) -> None:
+        """Raises `Inconclusive` if one of these resources could not be read from the cluster."""
         unread = [resource for resource in resources if resource in self.before.snapshot.unread]
         if unread:
             reason = self.before.snapshot.unread[unread[0]]

@@ -24,7 +24,7 @@ _ADMISSION = "admissionregistration.k8s.io"
 _BUILT_IN_MANAGER = re.compile(
     r"kube-(apiserver|controller-manager|scheduler)|kubelet|api-priority-and-fairness-.*|before-first-apply"
 )
-"""These are upgraded with the cluster."""
+"""Matches the field managers of Kubernetes itself, which are upgraded with the cluster."""
 
 
 def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]:
@@ -101,6 +101,7 @@ def _field_managers(obj: Object, api_version: str) -> list[str]:
 
 
 def _last_applied(obj: Object) -> object:
+    """Returns the API version of the manifest that ``kubectl apply`` recorded; None if there is none."""
     try:
         return value_at(json.loads(annotations_of(obj).get(LAST_APPLIED, "{}")), "apiVersion")
     except (ValueError, RecursionError):
@@ -108,6 +109,7 @@ def _last_applied(obj: Object) -> object:
 
 
 def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
+    """Yields a failure if a webhook, admission policy or autoscaler refers only to a removed API version."""
     rules = {
         f"webhook {webhook['name']}": webhook.get("rules") for webhook in obj.get("webhooks") or []
     }
@@ -160,13 +162,17 @@ def _rule_matches(rule: Object, api_version: str, plural: str) -> bool:
 def in_requests(
     upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str, str]]
 ) -> Iterator[Finding]:
-    """``preferred`` has the API version and plural of each resource. The garbage collector and this run request those
-    versions themselves."""
+    """Yields the removed APIs that the metrics of the API server show as requested.
+
+    ``preferred`` has the API version and plural of each resource. The garbage collector and this run request those
+    versions themselves.
+    """
     removals = {
         (r.api_version, r.plural): r.minor
         for r in removed_apis.between(upgrade.current, upgrade.target)
     }
     requested = {}
+    # A series has labels such as group="batch",removed_release="1.25",resource="cronjobs",version="v1beta1".
     for series in re.findall(rf"^{METRIC}{{(.*)}} 1$", metrics, re.MULTILINE):
         labels = dict(re.findall(r'(\w+)="([^"]*)"', series))
         api = (

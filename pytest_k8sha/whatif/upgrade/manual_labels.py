@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 
 class ManualLabel(NamedTuple):
+    """A label that someone set, or may have set, with kubectl on one node of a pool."""
+
     key: str
     node: str
     pool: str

@@ -38,6 +38,8 @@ _RESERVED = re.compile(r"(?!(.*\.)?(node|kubelet)\.kubernetes\.io/)(.*\.)?(kuber
 
 @dataclass(frozen=True)
 class _Loss:
+    """Why a node label goes away in the upgrade, and whether that is certain."""
+
     reason: str
     certain: bool
     nodes: frozenset[str] = frozenset()
@@ -48,11 +50,12 @@ class _Loss:
 
 
 def dependants(upgrade: Upgrade) -> Iterator[Finding]:
+    """Yields the objects whose node selectors depend on a label that goes away in the upgrade."""
     nodes = upgrade.snapshot["nodes"]
     if not nodes:
         return
 
-    by_version = _only_on_old_nodes(nodes) | _master(upgrade)
+    by_version = _only_on_old_nodes(nodes) | _loss_of_master_label(upgrade)
     losses = _set_by_hand(upgrade.original_nodes or nodes) | by_version
     labels = {name_of(node): labels_of(node) for node in nodes}
     count = 0
@@ -78,7 +81,8 @@ def _may_select_nodes(resource: str) -> bool:
     return resource.count(".") > 1 and not resource.endswith(".k8s.io")
 
 
-def _master(upgrade: Upgrade) -> dict[str, _Loss]:
+def _loss_of_master_label(upgrade: Upgrade) -> dict[str, _Loss]:
+    """Returns the loss of `MASTER` from 1.24 on, which is certain with kubeadm. OpenShift keeps the label."""
     nodes = [node for node in upgrade.snapshot["nodes"] if MASTER in labels_of(node)]
     if upgrade.target < 24 or all("node.openshift.io/os_id" in labels_of(node) for node in nodes):
         return {}
@@ -104,6 +108,7 @@ def _master(upgrade: Upgrade) -> dict[str, _Loss]:
 
 
 def _set_by_hand(nodes: Iterable[Object]) -> dict[str, _Loss]:
+    """Returns the labels that were set with kubectl, and so are lost when a pool replaces its nodes."""
     by_key = grouped((label.key, label) for label in manual_labels.find(nodes))
     losses = {}
     for key, labels in by_key.items():
@@ -147,6 +152,7 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
 def _evaluate(
     obj: Object, selector: NodeSelector, losses: dict[str, _Loss], nodes: dict[str, dict[str, str]]
 ) -> Iterator[Finding]:
+    """Yields the findings about one node selector of an object. ``nodes`` has the labels of each node."""
     keys = selector.keys
     lost = {key: losses[key] for key in keys & losses.keys()}
     if losses and any(key.startswith("redacted-") for key in keys):

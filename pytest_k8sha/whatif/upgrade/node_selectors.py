@@ -22,7 +22,10 @@ _EXPRESSIONS = ("matchExpressions", "matchLabelExpressions")
 
 @dataclass(frozen=True)
 class NodeSelector:
-    """Has either ``terms``, of which one must match, or an ``expression`` in the language of an add-on."""
+    """A field that selects nodes, at ``path`` in its object.
+
+    Has either ``terms``, of which one must match, or an ``expression`` in the language of an add-on.
+    """
 
     path: str
     terms: list[list[Object]] = field(default_factory=list)
@@ -30,6 +33,7 @@ class NodeSelector:
 
     @property
     def keys(self) -> set[str]:
+        """The label keys that it uses. For an expression, those are all words outside quotes."""
         unquoted = re.sub(r"'[^']*'|\"[^\"]*\"", " ", self.expression)
         return {
             *re.findall(r"[\w./-]+", unquoted),
@@ -41,6 +45,7 @@ class NodeSelector:
 
 
 def find(value: Any, path: str = "") -> Iterator[NodeSelector]:
+    """Yields the node selectors at any depth of ``value``. Those that are only preferences are left out."""
     if isinstance(value, list):
         for index, item in enumerate(value):
             yield from find(item, f"{path}[{index}]")

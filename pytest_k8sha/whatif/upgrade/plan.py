@@ -31,6 +31,8 @@ _WITHOUT_EFFECT = frozenset(
 
 @dataclass(frozen=True)
 class Upgrade:
+    """A planned upgrade of a cluster to the minor version ``target``, such as 36."""
+
     snapshot: ClusterSnapshot
     target: int
     namespaces: Collection[str] = ()
@@ -40,6 +42,7 @@ class Upgrade:
 
     @property
     def current(self) -> int:
+        """The minor version of the API server. Raises `Inconclusive` if it is unknown."""
         minor = minor_of(self.snapshot.version)
         if minor is None:
             raise Inconclusive(
@@ -48,6 +51,7 @@ class Upgrade:
         return minor
 
     def objects(self) -> Iterator[Object]:
+        """Yields the objects of the selected namespaces, and all cluster-scoped ones."""
         selected = {None, *self.namespaces}
         for objects in self.snapshot.objects.values():
             yield from (

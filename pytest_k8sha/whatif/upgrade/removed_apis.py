@@ -59,6 +59,7 @@ _REMOVED = (
     (37, "scheduling.k8s.io/v1alpha2", "PodGroup Workload"),
     (37, "storage.k8s.io/v1beta1", "VolumeAttributesClass"),
 )
+"""The minor version that stops serving an API version, that API version, and its kinds."""
 _SUCCESSORS = {
     **SERVED,
     "ClusterTrustBundle": "certificates.k8s.io/v1beta1",
@@ -71,6 +72,8 @@ _SUCCESSORS = {
 
 @dataclass(frozen=True)
 class Removal:
+    """One kind in one API version, which Kubernetes 1.``minor`` no longer serves."""
+
     minor: int
     group: str
     version: str
@@ -86,6 +89,7 @@ class Removal:
 
     @property
     def successor(self) -> str:
+        """What to use instead: usually an API version."""
         if self.api_version == "scheduling.k8s.io/v1alpha2":
             return "scheduling.k8s.io/v1beta1"
         return _SUCCESSORS.get(self.kind, f"{self.group}/v1")

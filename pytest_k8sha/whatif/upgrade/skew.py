@@ -17,10 +17,14 @@ _LISTED = 3
 _PROXY = "kube-proxy"
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _IMAGE = re.compile(r"(?:.*/)?([^/:@]+?)(?:-amd64|-arm64)?(?::([^/@]+))?(?:@.*)?")
+"""Finds the name and the tag in an image such as ``registry.k8s.io/kube-proxy-amd64:v1.33.4``."""
 
 
 def violations(upgrade: Upgrade) -> Iterator[Finding]:
-    """Nodes with the same version of a component share a result."""
+    """Yields whether the version of each component is supported with the upgraded API server.
+
+    Nodes with the same version of a component share a result.
+    """
     yield _step(upgrade.current, upgrade.target)
     kubelets = {name_of(node): kubelet_minor(node) for node in upgrade.snapshot["nodes"]}
     components: dict[tuple[str, int | None], list[str]] = defaultdict(list)
@@ -34,7 +38,7 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
             component == _PROXY
             and minor
             and (kubelet := kubelets.get(node))
-            and abs(minor - kubelet) > _allowed(minor)
+            and abs(minor - kubelet) > _allowed_skew(minor)
         ):
             mismatches[minor, kubelet].append(node)
 
@@ -43,7 +47,7 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
 
     for (proxy, kubelet), nodes in mismatches.items():
         names = listed(sorted(nodes), _LISTED)
-        text = f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed(proxy)} versions apart"
+        text = f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed_skew(proxy)} versions apart"
         remedy = f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet"
         subject = ObjectRef.for_name(f"{_PROXY} 1.{proxy}")
         yield Finding.failed(subject, text, remedy=remedy, code=f"proxy-kubelet-skew:1.{kubelet}")
@@ -66,24 +70,26 @@ def _step(current: int, target: int) -> Finding:
 
 
 def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
-    """Other namespaces may hold the control planes of other clusters."""
+    """Yields the name, minor version and node of each Kubernetes component that runs as a pod in kube-system.
+
+    Other namespaces may hold the control planes of other clusters.
+    """
     for pod in upgrade.snapshot["pods"]:
         node = pod["spec"].get("nodeName")
         if pod["metadata"].get("namespace") != "kube-system" or not node or is_terminated(pod):
             continue
 
         is_static = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
+        possible = {_PROXY, *_CONTROL_PLANE} if is_static else {_PROXY}
         for container in pod["spec"]["containers"]:
             image = _IMAGE.fullmatch(container.get("image", ""))
             name, tag = image.groups("") if image else ("", "")
-            for component in {_PROXY, *(_CONTROL_PLANE if is_static else ())} & {
-                name,
-                container["name"],
-            }:
+            for component in possible & {name, container["name"]}:
                 yield component, minor_of(tag), node
 
 
-def _allowed(minor: int) -> int:
+def _allowed_skew(minor: int) -> int:
+    """Returns how many minor versions a kubelet or kube-proxy of this version may be behind."""
     return 3 if minor >= 25 else 2
 
 
@@ -96,12 +102,13 @@ def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nod
     subject = ObjectRef.for_name(f"{component} 1.{minor}")
     current = upgrade.current
     target = upgrade.target
+    # During an upgrade, the API servers of one cluster may be one minor version apart.
     if minor > current + (component == "kube-apiserver"):
         text = f"on {nodes}, it is newer than the API server, which has 1.{current}"
         remedy = "finish the upgrade of all API servers before that of other components"
         return Finding.failed(subject, text, remedy=remedy, code="newer-than-api-server")
 
-    allowed = _allowed(minor)
+    allowed = _allowed_skew(minor)
     if component in _CONTROL_PLANE:  # they follow each step of the API server
         allowed = 1
         target = min(target, current + 1)

@@ -11,7 +11,7 @@ NEWEST = 37
 
 
 def minor_of(version: str) -> int | None:
-    """Accepts the suffixes of distributions, as in ``v1.33.4-eks-1``."""
+    """Returns 33 for ``1.33`` or ``v1.33.4-eks-1``, and None for a text that is no Kubernetes version."""
     match = re.fullmatch(r"v?1\.([0-9]{1,3})(\.[0-9]+)?([-+_][\w.+-]*)?", version)
     return int(match[1]) if match else None
 

@@ -23,12 +23,14 @@ _REMOVED = {
     "rbd": 31,
     "gitRepo": 33,
 }
-"""From ``pkg/api/pod/warnings.go`` of Kubernetes. A feature gate can enable gitRepo until 1.35."""
+"""The first minor version without each type, from ``pkg/api/pod/warnings.go`` of Kubernetes. A feature gate can enable
+gitRepo until 1.35."""
 _PROVISIONERS = {f"kubernetes.io/{name.lower()}": name for name in _REMOVED}
 _POD_SPECS = ("spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec")
 
 
 def removed(upgrade: Upgrade) -> Iterator[Finding]:
+    """Yields the objects that use a volume type that the target version does not support."""
     count = 0
     for obj in upgrade.specifications():
         names = sorted(
