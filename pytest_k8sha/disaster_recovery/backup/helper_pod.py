@@ -91,6 +91,8 @@ def claim_like(
 
 @dataclass(frozen=True)
 class HelperPod:
+    """A running helper pod, in which scripts can be run."""
+
     client: Client
     name: str
     namespace: str
@@ -144,13 +146,13 @@ def reading(
 
     Raises `Inconclusive` if no pod uses it and no ``image`` is given, and the errors of `running`.
     """
-    user = _user(cluster, namespace, next(iter(claims.values())), image)
+    user = _pod_using_claim(cluster, namespace, next(iter(claims.values())), image)
     pod_manifest = manifest(user, claims, image=image, node=user["spec"].get("nodeName", ""))
     with running(cluster, pod_manifest, namespace) as pod:
         yield pod
 
 
-def _user(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
+def _pod_using_claim(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
     """Returns a pod that uses the claim, or a stub with only the image. Prefers a running pod, which is on the volume's
     node: a completed pod may have run elsewhere, and a pending pod has no node."""
 

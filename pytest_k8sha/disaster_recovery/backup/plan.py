@@ -218,6 +218,7 @@ class ApplicationPlan(Part):
 
     @property
     def only_database(self) -> str:
+        """The one database that the dump holds; empty if it holds all of them."""
         return "" if self.all_databases else self.database
 
     def __str__(self) -> str:
@@ -359,12 +360,13 @@ def load(path: Path) -> Plan:
         validate(plan)
 
     if plan.objectives.service:
-        plan = _promised(plan, path)
+        plan = _with_objectives_of_service(plan, path)
 
     return cast("Plan", aged(plan, plan.objectives.promised))
 
 
-def _promised(plan: Plan, path: Path) -> Plan:
+def _with_objectives_of_service(plan: Plan, path: Path) -> Plan:
+    """Returns the plan with the RTO and RPO that the BIA file has for ``objectives.service``."""
     from pytest_k8sha.disaster_recovery.continuity import bia
 
     assert plan.bia is not None  # noqa: S101 - checked by `load`

@@ -86,7 +86,7 @@ class Reliability:
 
     @property
     def nines(self) -> Interval:
-        """0.999 is three nines."""
+        """The availability as a number of nines: 0.999 is three."""
         return Interval(nines(self.availability.lo), nines(self.availability.hi))
 
 

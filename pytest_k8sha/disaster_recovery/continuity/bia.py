@@ -126,6 +126,7 @@ class Bia(Entry):
         return next((entry for entry in entries if entry.name == name), None)
 
     def strategy(self, service: Service) -> Strategy | None:
+        """Returns how a service recovers: its own strategy, or else its entry in ``recovery_strategies``."""
         by_service = self.recovery_strategies if isinstance(self.recovery_strategies, dict) else {}
         return service.strategy or by_service.get(service.name)
 
@@ -174,6 +175,7 @@ def circle(bia: Bia) -> list[str]:
 
 
 def _validation_errors(bia: Bia, *, outside: bool) -> Iterator[tuple[tuple[Any, ...], str]]:
+    """Yields duplicate and unknown names, and cycles. ``outside`` allows dependencies that the file does not have."""
     names = [service.name for service in bia.services]
     for position, service in enumerate(bia.services):
         if names.index(service.name) != position:

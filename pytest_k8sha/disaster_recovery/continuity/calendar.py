@@ -130,6 +130,7 @@ def _is_upcoming(planned: list[Occurrence], run: DrillResult) -> bool:
 
 
 def _is_current(entry: Occurrence, today: date) -> bool:
+    """Whether a drill belongs to this year, or to an adjacent year and is due or recently overdue."""
     if entry.drill.date.year == today.year:
         return True
     return entry.status in {"due", "overdue"} and _in_time(entry.drill.date, today)
@@ -138,6 +139,7 @@ def _is_current(entry: Occurrence, today: date) -> bool:
 def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
     """Whether a run counts for a planned drill. A tabletop exercise does not count for another type of drill, and the
     service must match."""
+    # 桌面 is the Chinese word for a tabletop exercise.
     if (
         run.plan.type == "tabletop"
         and drill.type
@@ -157,6 +159,7 @@ def _slug(name: str) -> str:
 
 
 def _in_time(planned: date, day: date) -> bool:
+    """Whether a run on ``day`` is near enough to count for a drill that is planned for that date."""
     return planned - EARLY <= day and (day.year == planned.year or day <= planned + LATE)
 
 

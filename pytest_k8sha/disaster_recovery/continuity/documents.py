@@ -181,6 +181,7 @@ def _embedded(outer: Document, key: str, scalar: Node, problems: list[FileProble
     document = Document(outer.path, scalar.raw, {}, offset, scalar)
     parse_errors: list[FileProblem] = []
     contents = values(scalar.raw, outer.path, parse_errors)
+    # A ConfigMap may hold any text, so only a key that is named like a YAML file has to parse.
     if parse_errors and key.lower().endswith(yaml_io.SUFFIXES):
         problems += [replace(problem, line=document.line(problem.line)) for problem in parse_errors]
     if parse_errors or len(contents) != 1 or not isinstance(contents[0], dict):

@@ -265,6 +265,7 @@ class DrillResult:
 
     @property
     def intact(self) -> bool:
+        """Whether the hash chains of all its records verify."""
         return all(record.intact for record in self.records)
 
     @property
@@ -291,6 +292,7 @@ class DrillResult:
         return [event for event in self.events if event.kind in {"deviation", "abort", "resumed"}]
 
     def add(self, entry: Entry, time: datetime) -> None:
+        """Applies one line of the record. A later line about a step or objective replaces the earlier one."""
         match entry:
             case Plan():
                 self.steps = {step.id: step for step in entry.steps}
@@ -328,9 +330,11 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
     """
     drills: dict[str, DrillResult] = {}
     hashes: set[str] = set()
-    for record in sorted(
+    # Of two copies of one record, the longer one comes first, so that the drill cites the complete one.
+    oldest_first = sorted(
         (r for r in records if r.lines), key=lambda r: (r.lines[0]["time"], -r.length)
-    ):
+    )
+    for record in oldest_first:
         drill = None
         for line in record.lines:
             if line["hash"] in hashes:
@@ -352,6 +356,7 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
 def _add(
     drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: hash_chain.Line
 ) -> DrillResult:
+    """Adds a drill line to its drill, and returns that drill. A ``drill.start`` line creates it."""
     data = line["data"]
     location = f"{record.path}:{line['seq'] + 1}"
     version = data.get("version")
@@ -360,10 +365,8 @@ def _add(
         raise UsageError(problem, remedy="upgrade pytest-k8sha")
 
     try:
-        entry, time = (
-            _ENTRIES[line["kind"]].model_validate(data),
-            _TIME.validate_python(line["time"]),
-        )
+        entry = _ENTRIES[line["kind"]].model_validate(data)
+        time = _TIME.validate_python(line["time"])
     except ValidationError as error:
         first = error.errors()[0]
         problem = f"{location}: malformed {line['kind']} line: {'.'.join(map(str, first['loc']))}: {first['msg']}"

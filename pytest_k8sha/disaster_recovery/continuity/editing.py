@@ -1,4 +1,9 @@
-"""Edits a team's YAML files, preserving comments and unrelated lines."""
+"""Edits a team's YAML files, preserving comments and unrelated lines.
+
+ruamel.yaml reformats parts of what it writes. So a document is dumped before and after the edit, and only the
+difference between those two texts is applied to the original. If the result does not parse to the intended values, the
+whole dumped text is used instead.
+"""
 
 from __future__ import annotations
 
@@ -49,12 +54,14 @@ def _merged(original: str, before: str, after: str) -> str:
         if end - start == last - first:
             position |= zip(range(start, end), range(first, last), strict=True)
 
+    # From the end, so that an edit does not move the lines of those that remain to be made.
     for tag, start, end, first, last in reversed(
         SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
     ):
         if tag == "equal":
             continue
 
+        # The lines that are replaced, or else the line before an insertion.
         neighbours = range(start, end) or range(start - 1, start)
         if not position.keys() >= set(neighbours):
             return after
@@ -111,11 +118,9 @@ def _write(document: Document, text: str) -> None:
     except FileProblems:
         values = []
 
-    if values != [
-        *(other.data for other in current[:index]),
-        *_values(text),
-        *(o.data for o in current[index + 1 :]),
-    ]:
+    # The file must parse to the new document, with all others unchanged.
+    old_values = [other.data for other in current]
+    if values != [*old_values[:index], *_values(text), *old_values[index + 1 :]]:
         problem = f"the change cannot be written into {document.path}, so it was not modified"
         raise UsageError(
             problem, remedy="write the text in the ConfigMap as a block, which begins with |"
@@ -133,6 +138,7 @@ def _replace(lines: list[str], document: Document, text: str) -> None:
     start = document.offset
     old, new = (part.removesuffix("\n").split("\n") for part in (document.text, text))
     if scalar is None or scalar.style == "|":
+        # The indentation that the ConfigMap adds to each line of the document.
         number = next(number for number, line in enumerate(old) if line.strip())
         margin = lines[start + number].removesuffix("\r").removesuffix(old[number])
         for _, begin, end, first, last in reversed(

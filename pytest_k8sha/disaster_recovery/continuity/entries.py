@@ -61,6 +61,7 @@ class Entry(Part):
     @model_validator(mode="wrap")
     @classmethod
     def _complete(cls, data: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
+        """Validates without the empty values, and reports misspelt keys together with the other errors."""
         if not isinstance(data, dict):
             return handler(data)
 
@@ -147,7 +148,10 @@ def _plain(key: str) -> str:
 
 
 def _time(value: Any) -> datetime:
-    """Raises ValueError for a date without a time of day, and for the name of a zone other than UTC."""
+    """Parses a time such as ``2024-01-31 14:05+08:00``.
+
+    Raises ValueError for a date without a time of day, and for the name of a zone other than UTC.
+    """
     match = re.fullmatch(r"(\S+?)[t ]+(\d\d?)(:\d\d.*)", plain_text(str(value)))
     if match:
         with suppress(ValueError):

@@ -36,6 +36,7 @@ _FOREIGN = frozenset({"site-packages", "node_modules", "k8sha-out"})
 _KEY = re.compile(
     rf"^[ \t]*[\"']?({'|'.join(KEYS)})[\"']?[ \t]*[:\uff1a]", re.MULTILINE | re.IGNORECASE
 )
+"""Matches a line that starts with one of `KEYS`, also with a full-width colon, in a file that does not parse."""
 
 _TYPICAL_FIELDS = frozenset(
     {"rto", "rpo", "criticality", "drills", "timeline", "assignee", "estimated_completion"}
@@ -134,7 +135,7 @@ def load(paths: Iterable[Path]) -> Files:
                     problems += misspelt
                     recognised = True
                     continue
-                if file != path and not _listed(document):
+                if file != path and not _looks_like_continuity_file(document):
                     continue
 
                 try:
@@ -184,9 +185,11 @@ def _has_typical_entry(value: object) -> bool:
     return not _TYPICAL_FIELDS.isdisjoint(fields)
 
 
-def _listed(document: Document) -> bool:
-    """Whether one of the keys has a list; the ``services`` of Docker Compose are a mapping, and the ``incidents`` of
-    other tools have no timeline."""
+def _looks_like_continuity_file(document: Document) -> bool:
+    """Whether a document that was found in a folder is one of ours, and not another tool's with the same key.
+
+    The ``services`` of Docker Compose are a mapping, and the ``incidents`` of other tools have no timeline.
+    """
     if any(_has_typical_entry(document.data.get(key)) for key in KEYS):
         return True
 

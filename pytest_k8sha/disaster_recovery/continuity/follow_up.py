@@ -108,6 +108,7 @@ class _Tracker:
             )
 
     def open(self, drill: DrillResult, finding: DrillFinding) -> None:
+        """Opens an improvement for a finding of a drill, unless one exists for that finding on the same clusters."""
         for entry in reversed(self.files.improvements):
             criteria = entry.verify_by
             if criteria is None or (criteria.drill, criteria.finding) != (
@@ -116,13 +117,15 @@ class _Tracker:
             ):
                 continue
 
-            if set(criteria.clusters) != set(drill.plan.clusters) or set(
-                criteria.uids
-            ) != cluster_uids(drill):
+            if set(criteria.clusters) != set(drill.plan.clusters):
                 continue
+            if set(criteria.uids) != cluster_uids(drill):
+                continue
+
             if criteria.after and criteria.after >= drill.started:
-                return
+                return  # this run, or a later one, is already recorded
             if not entry.finished:
+                # The finding came up again, so only a later run can close the improvement.
                 with self._edited(entry) as data:
                     data["verify_by"]["after"] = _quoted(drill.started.isoformat())
                 return
@@ -188,15 +191,16 @@ class _Tracker:
         self._reload()
 
     def _reload(self) -> None:
+        """Reads the files again, and brings the metrics in them up to date."""
         self.files = files.load(self._paths)
-        if [
-            change
-            for opened in self.files.trackings
-            for change in metrics.correct(opened.document, opened.content)
-        ]:
+        corrections = []
+        for opened in self.files.trackings:
+            corrections += metrics.correct(opened.document, opened.content)
+        if corrections:
             self.files = files.load(self._paths)
 
     def _next_id(self, year: int) -> str:
+        """Returns the next free id of a year, such as ``IMP-2026-003``."""
         matches = (
             re.fullmatch(rf"IMP-{year}-(\d+)", entry.id) for entry in self.files.improvements
         )

@@ -118,6 +118,7 @@ class Improvement(Entry):
         return self.verification.record_heads
 
     def overdue(self, today: date) -> bool:
+        """Whether it is unfinished after its due date."""
         return (
             not self.finished
             and self.estimated_completion is not None

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.documents import Document
 
 _FIGURE = re.compile(r"(\d+(?:\.(\d+))?)(\s*(?:%|d|days?|天)?)", re.ASCII)
+"""Matches a value such as ``33.3%`` or ``5.7 days``. The groups are the number, its decimals and its unit."""
 
 
 def correct(document: Document, tracking: Tracking) -> list[FileProblem]:

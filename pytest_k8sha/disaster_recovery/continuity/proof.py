@@ -103,6 +103,7 @@ def _earliest(improvement: Improvement, criteria: Criteria) -> datetime:
 
 
 def _objections(drill: DrillResult, improvement: Improvement, criteria: Criteria) -> Iterator[str]:
+    """Yields the reasons why a run of a drill does not prove an improvement."""
     if drill.verdict is not Verdict.PASSED or drill.end.status != "completed":
         yield f"has not passed: {outcome(drill)}"
     if criteria.finding and any(
@@ -114,11 +115,10 @@ def _objections(drill: DrillResult, improvement: Improvement, criteria: Criteria
         earliest = _earliest(improvement, criteria)
         if drill.started <= earliest:
             yield f"has not run since {earliest:%Y-%m-%d %H:%M %Z}"
-    elif improvement.created_at and drill.started.date() < improvement.created_at - timedelta(
-        days=1
-    ):
-        # time zones.
-        yield f"has not run since {improvement.created_at}"
+    elif improvement.created_at:
+        # The drill names the improvement, so a run of the same day counts. One more day allows for time zones.
+        if drill.started.date() < improvement.created_at - timedelta(days=1):
+            yield f"has not run since {improvement.created_at}"
 
     for name, limit in criteria.objectives.items():
         if against(drill.objectives.get(name), limit) is not Verdict.PASSED:
@@ -164,6 +164,7 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
 
 
 def _provisioned(record: RecordFile, cluster: str) -> set[object]:
+    """Returns what a record says about who created a cluster: True for k8sha, False for an existing one."""
     facts = [line["data"] for line in record.lines if line["kind"] == "cluster"]
     return {data.get("made") for data in facts if data.get("name") == cluster and data.get("uid")}
 

@@ -61,6 +61,7 @@ class Readiness:
 
     @property
     def current(self) -> list[DrillResult]:
+        """Those of the latest runs that are recent enough to count."""
         return [run for run in self.latest if self.today - run.started.date() <= VALIDITY]
 
     def judged(self, run: DrillResult, name: str) -> Verdict:

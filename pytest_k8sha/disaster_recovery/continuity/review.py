@@ -123,6 +123,7 @@ def unknown_recoveries(files: Files) -> list[FileProblem]:
 
 
 def _objectives(bia: Bia) -> Problems:
+    """Yields the services that promise more than a dependency does, or that are recovered before it."""
     for position, service in enumerate(bia.services):
         for name in service.dependencies:
             dependency = bia.dependency(name)
@@ -142,6 +143,7 @@ def _objectives(bia: Bia) -> Problems:
 
 
 def _scenarios(bia: Bia) -> Problems:
+    """Yields the recovery scenarios whose estimates exceed the objectives of a service."""
     for index, scenario in enumerate(bia.scenarios):
         for objective in ("rto", "rpo"):
             field = f"estimated_{objective}"
@@ -158,6 +160,7 @@ def _scenarios(bia: Bia) -> Problems:
 
 
 def _backups(bia: Bia) -> Problems:
+    """Yields the resources whose backups are further apart than the RPO of a service that needs them."""
     for index, resource in enumerate(bia.critical_resources):
         try:
             interval = duration(resource.ha_config.get("backup_frequency"))
@@ -210,9 +213,8 @@ def _quarters(schedule: Schedule) -> Problems:
     misplaced = []
     drills = 0
     for field, drill in schedule.drills():
-        quarter = re.search(
-            r"Q([1-4])", schedule.annual_drills[int(field[1])].quarter, re.IGNORECASE
-        )
+        index = field[1]  # the path is annual_drills, INDEX, drills, POSITION
+        quarter = re.search(r"Q([1-4])", schedule.annual_drills[int(index)].quarter, re.IGNORECASE)
         drills += 1
         if quarter and int(quarter[1]) != (actual := (drill.date.month + 2) // 3):
             message = f"{drill.date} is in Q{actual}, and the drill is listed in {quarter[0]}"
@@ -223,6 +225,7 @@ def _quarters(schedule: Schedule) -> Problems:
 
 
 def _services(schedule: Schedule, services: list[Service]) -> Problems:
+    """Yields the services that a planned drill names and that no BIA has, if there is a BIA."""
     names = {service.name for service in services}
     for field, drill in schedule.drills():
         for index, name in enumerate(drill.services):
@@ -304,6 +307,7 @@ def _waiting(entry: Improvement, improvements: Mapping[str, Improvement]) -> Pro
 
 
 def _incidents(log: Log, services: list[Service], files: Files) -> Problems:
+    """Yields unknown services, and incidents that were severe or exceeded an RTO but led to no improvement."""
     for index, incident in enumerate(log.incidents):
         for position, name in enumerate(incident.services):
             if services and all(service.name != name for service in services):
@@ -350,4 +354,5 @@ def _promises(services: list[Service], objective: str) -> str:
 
 
 def _listed(names: list[str]) -> str:
+    """Joins names as ``a, b and c``."""
     return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))

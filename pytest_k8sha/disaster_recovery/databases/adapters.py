@@ -27,6 +27,7 @@ def as_operator(operator: Any, error: type[Exception]) -> Any:
 
 
 def as_database(database: Any) -> Any:
+    """Returns a `Database` for an object with that protocol, or with the earlier `System` protocol."""
     if hasattr(database, "temporary_tables"):
         return database
     return _SystemAdapter(database)
@@ -83,6 +84,8 @@ class _MemberMapAdapter(_DatabaseAdapter):
 
 
 class _PlugAdapter(_Adapter):
+    """Makes a `Plug` a `DatabaseOperator`."""
+
     engine = property(attrgetter("_wrapped.sort"))
     selector = property(attrgetter("_wrapped.marks"))
 
@@ -92,6 +95,8 @@ class _PlugAdapter(_Adapter):
 
 
 class _SystemAdapter(_DatabaseAdapter):
+    """Makes a `System` a `Database`."""
+
     def primaries(self) -> list[str]:
         return [self._wrapped.leader()]
 
@@ -123,6 +128,8 @@ class _SystemAdapter(_DatabaseAdapter):
 
 
 class _SeatAdapter(_Adapter):
+    """Makes a `Seat` a `Connection`."""
+
     def __init__(self, seat: Any, system: Any, table: str) -> None:
         super().__init__(seat)
         self._system = system

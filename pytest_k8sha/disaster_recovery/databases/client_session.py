@@ -111,11 +111,11 @@ class ClientSession(ABC):
         text = f"{statement}\n{echo.replace('{mark}', mark)}\n"
         printed, rest = session.ask(text.encode(), mark.encode(), timeout)
         lines = printed.decode("utf-8", "replace").splitlines()
+        # Up to the last earlier mark, the lines are late responses to statements that timed out.
         late = max(
             (number for number, line in enumerate(lines, 1) if line.startswith(self._mark)),
             default=0,
         )
-        # earlier lines belong to timed-out statements.
         return lines[late:], rest.decode("utf-8", "replace").strip()
 
     def _open_session(self) -> ExecSession:

@@ -36,11 +36,11 @@ _ANOMALIES = {
 
 
 def judge_endpoints(judge: Judge, case: Case, name: str, inject: Interval, limit: float) -> str:
-    """Returns the outage of each endpoint, for the report's table."""
+    """Judges the write outage of each Service or pool. Returns the outages as text, for the report's table."""
     for endpoint, (problem, is_named) in case.writing.unusable.items():
-        (judge.inconclusive if is_named else judge.skipped)(
-            f"{name}: writes through {endpoint}", problem
-        )
+        # An endpoint that the plan names must work. One that was only discovered need not.
+        record = judge.inconclusive if is_named else judge.skipped
+        record(f"{name}: writes through {endpoint}", problem)
     outages = {
         client.endpoint.name: _judge_endpoint(judge, case, name, client, inject, limit)
         for client in case.writing.clients
@@ -74,10 +74,9 @@ def _judge_endpoint(
         remedy = case.remedies.proxy
     if outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
-        observation += (
-            "; the client stayed connected to a replica" * client.stays_on_replica
-            + f": {client.error}"
-        )
+        if client.stays_on_replica:
+            observation += "; the client stayed connected to a replica"
+        observation += f": {client.error}"
         code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
         judge.failed(subject, seen=observation, rule=rule, remedy=remedy, code=code)
@@ -88,7 +87,10 @@ def _judge_endpoint(
 
 
 def judge_reads(judge: Judge, case: Case, name: str) -> str:
-    """An anomaly fails only if the set-up promises to prevent it. Returns the counts, for the report's table."""
+    """Judges the anomalies in what the clients read.
+
+    An anomaly fails only if the set-up promises to prevent it. Returns the counts, for the report's table.
+    """
     histories = case.writing.histories()
     total = sum(len(history.reads) for history in histories)
     if not case.writing.reader:
@@ -112,9 +114,9 @@ def judge_reads(judge: Judge, case: Case, name: str) -> str:
         )
         if kind is Anomaly.IMPOSSIBLE_READ and not clients and kind not in case.required:
             continue
-        if kind in case.required or (
-            kind in promised and not (clients and proxies.issuperset(clients))
-        ):
+        # A proxy may send reads to a replica, for which the database's promise does not hold.
+        is_only_through_proxies = bool(clients) and proxies.issuperset(clients)
+        if kind in case.required or (kind in promised and not is_only_through_proxies):
             source = "the plan requires" if kind in case.required else "the set-up promises"
             rule = f"there are no {text}"
             observation = f"{observation}; {source} that there are none"

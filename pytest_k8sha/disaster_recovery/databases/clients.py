@@ -121,12 +121,16 @@ class EndpointClient(_Client):
             raise refusal
 
     def look(self) -> float:
+        """Makes one write, and one read if it succeeds. Returns the seconds until the next round."""
         try:
             self._write(self._session)
         except K8shaError as error:
             self.error = error.problem.partition("\n")[0]
-            is_refused, is_sentinel = isinstance(error, SqlRefused), bool(self.endpoint.monitored)
-            self.stays_on_replica = is_refused and not is_sentinel and self._has_replica()
+            is_refused = isinstance(error, SqlRefused)
+            is_sentinel = bool(self.endpoint.monitored)
+            self.stays_on_replica = (
+                is_refused and not is_sentinel and self._is_connected_to_replica()
+            )
             if is_refused and (
                 is_sentinel or (self.stays_on_replica and self._database.clients_reconnect)
             ):
@@ -137,12 +141,13 @@ class EndpointClient(_Client):
                 self.reads.append(read_numbers(self._session, self.endpoint.name, self.table))
         return INTERVAL
 
-    def _has_replica(self) -> bool:
+    def _is_connected_to_replica(self) -> bool:
         with suppress(K8shaError):
             return not self._session.status().primary
         return False
 
     def has_written(self, since: float) -> bool:
+        """Whether a write that was sent after ``since`` has been acknowledged."""
         return any(attempt.invoked > since for attempt in self.ledger.acknowledged())
 
     def was_restarted(self) -> bool:

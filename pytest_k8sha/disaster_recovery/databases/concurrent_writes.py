@@ -82,6 +82,7 @@ class MemberWrites:
         ]
 
     def taken(self) -> list[AcknowledgedWrite]:
+        """Returns the acknowledged writes, each with its term if the database has terms."""
         return taken(
             self.attempts(), lambda _: self.name, self.seat.term if self.seat else lambda _: ""
         )
@@ -121,7 +122,7 @@ class ConcurrentWrites:
         self.system = as_database(self.system)
         self.leader = primary_of(self.system)
         if isinstance(self.system, PodDatabase):
-            statuses = self.system.statuses()[0]
+            statuses, _ = self.system.statuses()
             self.multi_primary = any(status.component for status in statuses.values())
             for member, status in statuses.items():
                 setting = status.writable_replica
@@ -132,6 +133,7 @@ class ConcurrentWrites:
 
         names = self.system.members()
         token = nonce("k8sha").replace("-", "_")
+        # Only a `PodDatabase` knows its endpoints.
         database = (
             self.system if self.as_application and isinstance(self.system, PodDatabase) else None
         )
@@ -160,6 +162,7 @@ class ConcurrentWrites:
     def _add_client(
         self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, pod: str, table: str
     ) -> None:
+        """Starts a client of an endpoint in the container of ``pod``, or records why that is not possible."""
         is_named = database.named_endpoints is not None
         if not pod:
             self.unusable[endpoint.name] = (
@@ -290,6 +293,7 @@ class ConcurrentWrites:
         return next(member for member in self.members if member.name == self.leader)
 
     def _failed(self, start: float, end: float) -> bool:
+        """Whether a write to the original leader ended without an acknowledgement between these times."""
         attempts = self._original_leader.attempts()
         return any(
             a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts
@@ -345,10 +349,14 @@ class ConcurrentWrites:
         return losses
 
     def rivals(self) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
+        """Returns two acknowledged writes that show a split brain; None if there are none."""
         return find_split_brain(self.taken())
 
     def _reader(self) -> Callable[[str], list[Record]]:
-        """Reads from the primary. If two remain, it reads from the one that took over, as new clients would."""
+        """Returns a function that reads the records of a table.
+
+        Reads from the primary. If two remain, it reads from the one that took over, as new clients would.
+        """
         writes = self.taken()
         try:
             if writes:
@@ -417,6 +425,7 @@ class ConcurrentWrites:
 
 
 def _answered(attempt: Attempt) -> bool:
+    """Whether the member acknowledged or refused the write, so that its result is known."""
     return attempt.outcome is not Outcome.INFO
 
 

@@ -1,6 +1,9 @@
 """Finds databases by the processes in their containers, and groups the servers by what they report.
 
 Labels differ between StatefulSets, Helm charts and operators, so none is required.
+
+Discovery has three steps: `_candidates` picks containers by their spec, `_examine` lists their processes and asks each
+server for its status, and `_groups` joins the servers that belong to one database.
 """
 
 from __future__ import annotations
@@ -59,7 +62,8 @@ class _ServerPod:
 
     @property
     def namespace(self) -> str:
-        return _key(self.pod)[0]
+        namespace, _ = _key(self.pod)
+        return namespace
 
     @property
     def controller(self) -> str:
@@ -186,6 +190,8 @@ def _examine(
     entry: NamedDatabase | None,
     listings: _Listings,
 ) -> list[_ServerPod]:
+    """Returns the pods that run a server of the engine, each with the container that most likely holds its data."""
+
     def examine(pod: Object) -> _ServerPod | None:
         candidates = []
         for container in _candidates(engine, pod, entry):
@@ -195,6 +201,7 @@ def _examine(
                 listings[key] = _processes(server)
 
             processes = listings[key]
+            # If the processes cannot be listed, the image decides.
             is_server = (
                 processes & engine.programs if processes else _has_server_image(engine, container)
             )
@@ -206,6 +213,7 @@ def _examine(
                 if status and status.holds_data:
                     return candidates[-1]
 
+        # No server reported data. One that did not respond may hold some, so it comes before a voter.
         return min(candidates, key=lambda server: server.status is not None, default=None)
 
     return [server for server in parallel_map(examine, pods, workers=MAX_PARALLEL) if server]
@@ -228,7 +236,10 @@ def _candidates(engine: Engine, pod: Object, entry: NamedDatabase | None) -> lis
 
 
 def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool:
-    """Variable names count only for a pod with a claim, since every client of a database has them too."""
+    """Whether a container's port or names suggest the engine.
+
+    Variable names count only for a pod with a claim, since every client of a database has them too.
+    """
     texts = [
         container["name"],
         container.get("image", ""),
@@ -241,6 +252,7 @@ def _is_candidate(engine: Engine, container: Object, *, has_claim: bool) -> bool
 
 
 def _has_server_image(engine: Engine, container: Object) -> bool:
+    # The name alone: "postgres" for docker.io/library/postgres:17.
     image = re.split("[:@]", container.get("image", "").rpartition("/")[2])[0]
     return bool(re.fullmatch(engine.images, image))
 
@@ -379,8 +391,11 @@ def _groups(servers: list[_ServerPod], *, together: bool) -> list[list[_ServerPo
 
 
 def _group_keys(server: _ServerPod, *, together: bool) -> set[tuple[str, str]]:
-    """Joins the servers of one shard. Joins others if they have the same controller, even if they do not replicate, or
-    if they report a common identifier."""
+    """Returns the keys by which a server joins others in one database. ``together`` joins all that are not sharded.
+
+    The servers of one shard are joined. Others are joined if they have the same controller, even if they do not
+    replicate, or if they report a common identifier.
+    """
     if server.shard:
         owners = server.identifiers or {server.controller}
         return {(f"shard {server.shard}", owner) for owner in owners}

@@ -23,11 +23,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
 _END = r"|(?![\w.-])"
+"""One more alternative for the end of a host name: no further character of a name follows."""
 
 
 def endpoints_of(database: PodDatabase) -> list[Endpoint]:
-    """Returns those that the plan names. Otherwise returns the Services for writes, those of the pools and proxies in
-    the database's namespace, and its Sentinels."""
+    """Returns the endpoints for writes that the plan names.
+
+    Otherwise returns the Services for writes, those of the pools and proxies in the database's namespace, and its
+    Sentinels.
+    """
     if not database.engine.proxies:
         return []
 
@@ -59,8 +63,8 @@ def _services_for_writes(
         return for_writes
 
     # With several primaries, any Service that leads to several members accepts writes.
-    statuses = database.statuses()[0].values()
-    if not any(status.component for status in statuses):
+    statuses, _ = database.statuses()
+    if not any(status.component for status in statuses.values()):
         return []
     balanced = [s for s in services if not s.role and len(s.endpoints) > 1]
     return balanced[:1]

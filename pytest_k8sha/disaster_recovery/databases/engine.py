@@ -85,7 +85,7 @@ class Endpoint:
 
     @classmethod
     def of_service(cls, name: str, namespace: str, port: int, *, is_proxy: bool) -> Endpoint:
-        """``name`` may be ``NAME.NAMESPACE``."""
+        """Returns the endpoint of a Service. ``name`` may be ``NAME.NAMESPACE``, for one in another namespace."""
         host = f"{name}.svc" if "." in name else f"{name}.{namespace}.svc"
         return cls(f"Service {name}:{port}", host, port, is_proxy)
 

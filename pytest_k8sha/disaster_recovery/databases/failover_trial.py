@@ -1,4 +1,8 @@
-"""Injects a fault into the primary of each database during writes, and records what its clients see."""
+"""Injects a fault into the primary of each database during writes, and records what its clients see.
+
+Each database is a `Case`. `run` injects the fault and holds it until writes resume or the time is up.
+`failover_verdict` then judges what the case has recorded.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +97,9 @@ class Case:
     guarded: bool
     inject: Interval | None = None
     resumed: AcknowledgedWrite | None = None
+    """The write which shows that the database accepted writes again during the fault."""
     problem: str = ""
+    """The error that ended the experiment, if any."""
     replication: Replication | None = None
     error: K8shaError | None = None
     """Why the fault was not injected."""
@@ -111,6 +117,7 @@ class Case:
 
     @property
     def what(self) -> str:
+        """The fault as a phrase, such as ``db-0 was killed``."""
         return f"{self.writing.leader} {faults.DESCRIPTIONS[self.action]}"
 
     @property
@@ -140,6 +147,7 @@ class Case:
 
     @property
     def remedies(self) -> FailoverRemedies:
+        """The remedies that the server's settings suggest, or else those of its product, or else the general ones."""
         matching = (
             remedies
             for remedies in FAILOVER_REMEDIES
@@ -155,6 +163,7 @@ class Case:
         return replace(general, outage=outage, data_loss=data_loss)
 
     def order(self, threshold: TrialThreshold) -> ExperimentSpec:
+        """Returns the spec of the experiment that kills or freezes the primary."""
         return faults.container_fault(
             self.system, self.writing.leader, self.action, _rejoin_timeout(threshold)
         )
@@ -171,10 +180,9 @@ class Case:
 
         if isinstance(database, PodDatabase):
             try:
-                condition, problem = f"{database} can fail over", database.failover_problem
                 eventually(
-                    problem,
-                    what=condition,
+                    database.failover_problem,
+                    what=f"{database} can fail over",
                     timeout=MANAGER_TIMEOUT,
                     interval=1.0,
                     accept=not_,
@@ -267,7 +275,8 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
                 fault.enter_context(experiment.running())
                 injected.append(Interval(*experiment.report.injected))
 
-            case.inject, verified = injected[0], clock.now()
+            case.inject = injected[0]
+            verified = clock.now()
             if case.action == faults.DRAIN:
                 case.inject = Interval(injected[0].lo, verified)  # the evictions follow the cordon
 
@@ -282,7 +291,10 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
 
 
 def _members_ready(cluster: Cluster, case: Case) -> Observation:
-    """After a drain, the node is steady long before the evicted members are."""
+    """Returns whether all members are ready again, which only a drain needs to ask.
+
+    After a drain, the node is steady long before the evicted members are.
+    """
     if case.action != faults.DRAIN:
         return Observation(holds=True, seen="")
     pods = {
@@ -297,6 +309,7 @@ def _members_ready(cluster: Cluster, case: Case) -> Observation:
 
 
 def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
+    """Waits, with the fault in place, until its result is known. ``verified`` is when its effect was first seen."""
     if case.action not in faults.PARTITIONS:
         wait_at_most(
             case.look,
@@ -322,7 +335,10 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
 
 
 def _await_endpoints(case: Case, deadline: float) -> None:
-    """Undoing the fault would repair an endpoint that still waits for the old primary."""
+    """Keeps the fault until every endpoint accepts writes, and records those that do not by the deadline.
+
+    Undoing the fault would repair an endpoint that still waits for the old primary.
+    """
 
     def down() -> list[str]:
         since = case.resumed.invoked if case.resumed else 0.0
@@ -349,17 +365,19 @@ def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: 
     multi-primary replication the other members write anyway, so that is no takeover.
     """
     detection = case.replication.detection if case.replication else None
-    watch = (
+    watch_seconds = (
         threshold.within
         if detection is None
         else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
     )
     writes = [write for write in case.writing.taken() if write.invoked > since]
     takeover = next((write for write in writes if write.member != case.writing.leader), None)
-    recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
-    case.resumed = takeover or recent
+    recent_write = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
+    case.resumed = takeover or recent_write
     if takeover is None:
-        return now - since >= (watch if recent else max(watch, threshold.within))
+        return now - since >= (
+            watch_seconds if recent_write else max(watch_seconds, threshold.within)
+        )
 
     decided = not case.writing.multi_primary and case.writing.has_responded(takeover.settled)
-    return now - takeover.settled >= OVERLAP_WATCH and (decided or now - since >= watch)
+    return now - takeover.settled >= OVERLAP_WATCH and (decided or now - since >= watch_seconds)

@@ -26,6 +26,7 @@ UNKNOWN = "not measured"
 
 
 def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
+    """Records the findings about one database's failover, and adds its row to the report's table."""
     judge = about(judge.within(case.system.namespace), database_ref(case.system))
     if case.inject is None:
         _judge_without_fault(judge, case)
@@ -52,7 +53,10 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
 
 
 def _subject(case: Case) -> str:
-    """One check injects two partitions into a database that has an operator."""
+    """Returns the name of a case in findings.
+
+    One check injects two partitions into a database that has an operator.
+    """
     if case.action != faults.WITH_NODE:
         return str(case)
     return f"{case}, with its node"
@@ -75,6 +79,7 @@ def _judge_without_fault(judge: Judge, case: Case) -> None:
 
 
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
+    """Judges whether, and how soon, the database accepted writes again. Returns the cell for the report's table."""
     subject = _subject(case)
     if case.resumed is None:
         description = f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}"
@@ -130,6 +135,7 @@ def _setting(case: Case) -> str:
 
 
 def _judge_split_brain(judge: Judge, case: Case) -> str:
+    """Judges whether two primaries acknowledged writes at once. Returns the cell for the report's table."""
     writes = case.writing
     subject = _subject(case)
     overlap = case.overlap()
@@ -214,7 +220,10 @@ def _describe_loss(case: Case, count: int, rpo: float) -> str:
 
 
 def _judge_services(judge: Judge, case: Case) -> None:
-    """A Service that also leads to the old primary may work for one connection, and fail for the next."""
+    """Judges whether the Services for writes lead only to the new primary, during a partition and after the fault.
+
+    A Service that also leads to the old primary may work for one connection, and fail for the next.
+    """
     database = case.system
     if (
         not isinstance(database, PodDatabase)

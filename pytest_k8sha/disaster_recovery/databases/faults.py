@@ -94,6 +94,7 @@ def experiments(
 def container_fault(
     database: Database, primary: str, fault: str, recover_within: float
 ) -> ExperimentSpec:
+    """Returns the spec of the experiment that kills or freezes the server container of the primary."""
     name = _name(fault, primary)
     container = database.container(primary)
     return _pod_fault(
@@ -107,4 +108,5 @@ def container_fault(
 
 
 def _name(fault: str, primary: str) -> str:
+    """Returns the name of an experiment, as a valid DNS label."""
     return f"{fault}-{primary}"[:63].rstrip("-.").replace(".", "-")

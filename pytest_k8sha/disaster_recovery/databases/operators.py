@@ -86,7 +86,10 @@ def discover(
 
 
 def _member_pods(database: Database) -> set[tuple[str, str]]:
-    """A plugin's database that cannot list its members is still returned, so that the checks report it."""
+    """Returns the namespace and name of each member; none if they cannot be listed.
+
+    A plugin's database that cannot list its members is still returned, so that the checks report it.
+    """
     try:
         return {(database.namespace, member) for member in database.members()}
     except (K8shaError, AttributeError):

@@ -162,12 +162,16 @@ class PodDatabase:
         members = self.members()
         answers = dict(zip(members, parallel_map(ask, members, workers=8), strict=True))
         errors = {member: answer for member, answer in answers.items() if isinstance(answer, str)}
-        return {
+        statuses = {
             member: answer for member, answer in answers.items() if not isinstance(answer, str)
-        }, errors
+        }
+        return statuses, errors
 
     def primaries(self) -> list[str]:
-        """Primaries that agree on each write count as one, and the first stands for them."""
+        """Returns the members that report that they accept writes.
+
+        Primaries that agree on each write count as one, and the first stands for them.
+        """
         statuses, errors = self.statuses()
         primaries: dict[str, str] = {}
         for member, status in statuses.items():
@@ -239,6 +243,7 @@ class PodDatabase:
         return f"these pods take part in a failover and are not ready: {', '.join(names)}"
 
     def _may_be_managed(self) -> bool:
+        """Whether an operator, another pod, a process or a script in a ConfigMap may promote a replica."""
         if self.has_operator() or self.managers():
             return True
 
@@ -305,6 +310,7 @@ class PodDatabase:
         return TableConnection(self, member, table)
 
     def lagging(self, timeout: float) -> dict[str, str]:
+        """Writes a record to the primary, and returns the replicas that do not get it in time, each with the reason."""
         table = nonce("k8sha").replace("-", "_")
         note = ""
         with self._tables([table]) as primary:
@@ -318,7 +324,7 @@ class PodDatabase:
             deadline = clock.Deadline(timeout)
             replicas = [member for member in self.members() if member != primary]
             problems = parallel_map(
-                lambda replica: self._lag(replica, table, deadline), replicas, workers=8
+                lambda replica: self._replica_problem(replica, table, deadline), replicas, workers=8
             )
 
         return {
@@ -327,12 +333,16 @@ class PodDatabase:
             if problem
         }
 
-    def _lag(self, replica: str, table: str, deadline: clock.Deadline) -> str:
-        """Raises `K8shaError` if the replica's pod is ready and its server cannot be asked."""
+    def _replica_problem(self, replica: str, table: str, deadline: clock.Deadline) -> str:
+        """Waits until a replica has the test record. Returns why it does not; empty if it does.
+
+        Raises `K8shaError` if the replica's pod is ready and its server cannot be asked.
+        """
         with closing(self.session(replica)) as session:
 
             def has_record() -> bool:
                 try:
+                    # A delayed replica is not meant to have it yet.
                     if replica in self.delayed:
                         return not session.replication_problem()
                     return bool(session.read(table))
@@ -405,6 +415,7 @@ def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
 
 
 def _programs(pod: Object) -> str:
+    """Returns the names, images and commands of a pod's containers, as text to search."""
     containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
     return "\n".join(
         " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])])

@@ -1,4 +1,8 @@
-"""Finds the Services for writes and for reads of a database, and checks which members they lead to."""
+"""Finds the Services for writes and for reads of a database, and checks which members they lead to.
+
+The role of a Service comes from the first of these that says one: its selector (``role: primary``), its own labels, the
+leader lock in its Endpoints, and the suffix of its name (``-rw``).
+"""
 
 from __future__ import annotations
 
@@ -39,6 +43,7 @@ _SUFFIXES = {
     WRITE: "rw|write|writer|master|primary|leader",
     READ: "ro|read|reader|repl|replicas?|slaves?|secondary",
 }
+"""The last words of Service names that stand for a role."""
 
 
 @dataclass(frozen=True)
@@ -212,6 +217,7 @@ def _declared_role(
 
 
 def _is_lock(service: Object, pods: Sequence[Object]) -> bool:
+    """Whether a Service has the name of the Endpoints in which these pods hold their leader lock."""
     return any(_is_scope(name_of(service), pod) for pod in pods)
 
 
@@ -279,6 +285,7 @@ def _roles(labels: Mapping[str, str], ignored_values: Collection[str]) -> dict[s
 
 
 def _role(patterns: Mapping[str, str], text: str) -> str:
+    """Returns the first role whose pattern matches the whole text; empty if none does."""
     for role, pattern in patterns.items():
         if re.fullmatch(pattern, text, re.IGNORECASE):
             return role

@@ -90,6 +90,7 @@ Action = Annotated[
 
 
 def is_call(action: list[str]) -> bool:
+    """Whether an action is an HTTP call, and not a command line."""
     return len(action) == 1 and action[0].startswith(("http://", "https://"))
 
 
@@ -327,7 +328,7 @@ class Mechanism(Part):
         added: dict[str, BaseModel] = {}
         if isinstance(data, dict) and (unknown := data.keys() - cls.model_fields.keys()):
             for name, kind in installed_kinds().items():
-                # validated as a mapping, so that the path of an error includes the key.
+                # It is validated as a mapping, so that the path of an error includes the key.
                 if name in unknown:
                     adapter = TypeAdapter(dict[str, kind.settings])  # type: ignore[name-defined]
                     added |= adapter.validate_python({name: data[name]})
@@ -515,8 +516,11 @@ def secret_file_problem(file: Path) -> str:
 
 
 def _program(action: list[str], field: tuple[str, ...], base: Path) -> Iterator[Problem]:
+    """Yields a problem if the program of an action is missing. A path with a slash is relative to ``base``."""
     program = action[0]
-    if not (
-        is_call(action) or ((base / program).is_file() if "/" in program else shutil.which(program))
-    ):
+    if is_call(action):
+        return
+
+    exists = (base / program).is_file() if "/" in program else bool(shutil.which(program))
+    if not exists:
         yield field, f"there is no program {program}"

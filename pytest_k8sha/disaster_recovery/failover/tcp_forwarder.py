@@ -15,9 +15,9 @@ _TIMEOUT = 10.0
 
 
 class TcpForwarder:
-    """``ends`` maps each link's name to its listening port and its target port, on 127.0.0.1.
+    """Forwards TCP connections on 127.0.0.1 during a ``with`` block, in a thread of its own.
 
-    A context manager; the forwarders run in their own thread.
+    ``ends`` maps each link's name to its listening port and its target port.
     """
 
     def __init__(self, ends: Mapping[str, tuple[int, int]]) -> None:
@@ -69,9 +69,11 @@ class TcpForwarder:
         self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         directions = self._ways[name]
+        forward, _ = directions
+        _, target_port = self._ends[name]
         try:
-            await directions[0].open.wait()
+            await forward.open.wait()
             with suppress(OSError):  # nothing listens: the client learns it by the reset
-                await join(reader, writer, self._ends[name][1], directions)
+                await join(reader, writer, target_port, directions)
         finally:
             writer.transport.abort()

@@ -72,10 +72,14 @@ class LossRecord:
         return next(poll for poll in reversed(self.during) if poll.alerts is not None)
 
     def new_alerts(self, poll: Poll) -> frozenset[Alert]:
+        """Returns the alerts that fire in a poll and did not fire before the loss."""
         return (poll.alerts or frozenset()) - (self.before.alerts or frozenset())
 
     def is_about_cluster(self, alert: Alert) -> bool:
-        """An alert with the name from the plan may be a general one, without the cluster's value."""
+        """Whether an alert reports the lost cluster: by the name in the plan, or else by the value of a label.
+
+        An alert with the name from the plan may be a general one, without the cluster's value.
+        """
         if self.cluster.alert:
             return alert.name == self.cluster.alert
         return any(value == self.cluster.value for _, value in alert.labels)
@@ -85,9 +89,11 @@ class LossRecord:
 
     @property
     def raised(self) -> frozenset[Alert]:
+        """The new alerts about the cluster that fired at any time during the loss."""
         return frozenset(alert for poll in self.during for alert in self.loss_alerts(poll))
 
     def time_to_alert(self) -> Interval:
+        """Returns the seconds from the loss until an alert about the cluster fired."""
         return _time_until(
             self.lost,
             self.during,
@@ -95,12 +101,14 @@ class LossRecord:
         )
 
     def time_to_resolve(self) -> Interval:
+        """Returns the seconds from the cluster's return until none of those alerts fired."""
         raised = self.raised
         return _time_until(
             self.restored, self.after, lambda p: None if p.alerts is None else not p.alerts & raised
         )
 
     def time_to_data(self) -> Interval:
+        """Returns the seconds from the cluster's return until the server had a new sample of it."""
         restored = self.restored
         return _time_until(
             restored, self.after, lambda p: None if p.query_error else p.has_data_after(restored.lo)
@@ -110,7 +118,10 @@ class LossRecord:
 def _time_until(
     event: Interval, polls: Sequence[Poll], condition: Callable[[Poll], bool | None]
 ) -> Interval:
-    """``condition`` returns None for a poll that says nothing."""
+    """Returns the seconds from an event until a condition held; without an upper bound if it never did.
+
+    ``condition`` returns None for a poll that says nothing.
+    """
     low = 0.0
     for poll in polls:
         holds = condition(poll)
@@ -122,6 +133,7 @@ def _time_until(
 
 
 def poll_server(client: MetricsClient, plan: MonitoringPlan, value: str) -> Poll:
+    """Reads the firing alerts, and the age of the newest sample of the cluster whose label has this value."""
     start = clock.now()
     age = None
     query_error = ""
@@ -167,11 +179,10 @@ def lose(
 
     before = poll_server(client, plan, monitored.value)
     if before.alerts is None or before.age is None or before.age > objectives.max_age:
-        problem = (
-            before.rule_errors[0]
-            if before.alerts is None
-            else before.query_error or "it has no fresh data"
-        )
+        if before.alerts is None:
+            problem = before.rule_errors[0]
+        else:
+            problem = before.query_error or "it has no fresh data"
         raise Inconclusive(
             f"{cluster.name} is not monitored before the fault: {problem}", remedy="see FLT-MON-001"
         )

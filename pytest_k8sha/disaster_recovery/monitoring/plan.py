@@ -106,6 +106,7 @@ class MonitoringPlan(Part):
     rules: Rules = Rules()
 
     def monitored(self, fleet: Collection[str]) -> dict[str, MonitoredCluster]:
+        """Returns the clusters of the plan, or else all of the fleet, each with its default label value filled in."""
         clusters = {
             name: self.clusters.get(name) or MonitoredCluster() for name in self.clusters or fleet
         }
@@ -116,7 +117,7 @@ class MonitoringPlan(Part):
 
 
 def load(path: Path, fleet: Collection[str]) -> MonitoringPlan:
-    """``fleet`` has the names of the clusters. Raises `FileProblems` with every validation error."""
+    """Reads a plan. ``fleet`` has the names of the clusters. Raises `FileProblems` with every validation error."""
     expected = "one mapping is expected, as `k8sha schema monitoring` describes"
     folder = path.parent
     return models.load(

@@ -1,4 +1,8 @@
-"""Reads the status of one cluster, with read-only requests that all have a timeout."""
+"""Reads the status of one cluster, with read-only requests that all have a timeout.
+
+`look` identifies the cluster, and then calls each reader of `_PARTS`, which fills in some fields of a `ClusterStatus`.
+A part that cannot be read is recorded in ``unread``, and the others are still read.
+"""
 
 from __future__ import annotations
 
@@ -74,8 +78,11 @@ class ClusterStatus:
     context: str = ""
     server: str = ""
     failure: str = ""
+    """Why the cluster is unreachable; empty if it answers."""
     took: float = 0.0
+    """The seconds that it took to read the status."""
     uid: str = ""
+    """The uid of the namespace kube-system, which identifies the cluster."""
     version: str = ""
     emulates: str = ""
     """The emulated minor version, if it differs from the binary's (``--emulated-version``)."""
@@ -85,15 +92,21 @@ class ClusterStatus:
     serves: float | None = None
     """When the API server's certificate expires."""
     nodes: dict[str, bool] = field(default_factory=dict)
+    """For each node, whether it is ready."""
     kubelets: dict[str, int] = field(default_factory=dict)
     """Kubelet version → number of nodes."""
     sort: str = ""
+    """The type of the client's credentials."""
     ends: float | None = None
+    """When the client's credentials expire, if that is known."""
     credentials: str = ""
+    """A description of the client's credentials."""
     rights: dict[str, bool] = field(default_factory=dict)
+    """Whether the client has each permission, by a text such as ``list pods``."""
     addressless: tuple[str, ...] = ()
     """Services of type LoadBalancer without an address."""
     balancers: int = 0
+    """The number of Services of type LoadBalancer."""
     share: dict[str, float] = field(default_factory=dict)
     """For each resource, the fraction of the nodes' allocatable capacity that pods request."""
     unread: dict[str, str] = field(default_factory=dict)
@@ -103,6 +116,7 @@ class ClusterStatus:
 
     @property
     def answers(self) -> bool:
+        """Whether the API server is reachable."""
         return not self.failure
 
     @property
@@ -112,18 +126,18 @@ class ClusterStatus:
 
     @property
     def spoken(self) -> str:
-        """The version whose API is served."""
+        """The Kubernetes version whose API is served: the emulated one, or else that of the binary."""
         return self.emulates or self.version
 
     @property
     def speaks(self) -> int:
-        """The minor number of that version; 0 where it is not known."""
+        """The minor number of the version whose API is served, such as 36; 0 if it is unknown."""
         return minor(self.spoken)
 
     @property
     def misfits(self) -> dict[str, int]:
         """The number of kubelets of each unsupported version: newer than the API server, or more than `KUBELET_SKEW`
-        minor versions older (https://kubernetes.io/releases/version-skew-policy/)."""
+        minor versions older."""
         server = minor(self.version)
         versions = sorted(filter(minor, self.kubelets)) if server else []
         return {
@@ -175,7 +189,7 @@ def look(cluster: Cluster, seconds: float) -> ClusterStatus:
     return status
 
 
-def _left(deadline: clock.Deadline, path: str) -> float:
+def _seconds_left(deadline: clock.Deadline, path: str) -> float:
     """Returns the seconds left for a request. Raises `RequestError` if the deadline has passed."""
     if deadline.passed:
         raise RequestError(f"timed out before requesting {path}", value=f"{deadline.seconds:g} s")
@@ -183,26 +197,35 @@ def _left(deadline: clock.Deadline, path: str) -> float:
 
 
 def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Any:
-    return cluster.client.request("GET", path, query=query or None, timeout=_left(deadline, path))
+    return cluster.client.request(
+        "GET", path, query=query or None, timeout=_seconds_left(deadline, path)
+    )
 
 
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
-    """A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current."""
-    cached = (
-        cluster.snapshot.cached("v1", "Pod")
-        if path == "/api/v1/pods" and cluster.only_read
-        else None
-    )
-    yield from cached or ()
-    continue_token = "" if cached is None else None
-    while continue_token is not None:
-        page = {"continue": continue_token} if continue_token else {}
+    """Yields the objects of a list, page by page.
+
+    A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current.
+    """
+    if path == "/api/v1/pods" and cluster.only_read:
+        cached = cluster.snapshot.cached("v1", "Pod")
+        if cached is not None:
+            yield from cached
+            return
+
+    page: dict[str, str] = {}
+    while True:
         answer = _get(cluster, deadline, path, limit=PAGE, **query, **page)
         yield from answer.get("items") or []
-        continue_token = answer.get("metadata", {}).get("continue") or None
+
+        continue_token = answer.get("metadata", {}).get("continue")
+        if not continue_token:
+            return
+        page = {"continue": continue_token}
 
 
-def _version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Reads the version of the API server, and measures its latency."""
     version = _get(cluster, deadline, "/version")
     status.version = str(version.get("gitVersion", ""))
     if version.get("emulationMinor") and version["emulationMinor"] != version.get("minor"):
@@ -217,34 +240,45 @@ def _version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) 
     status.latency = tuple(latencies)
 
 
-def _health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
-    """Records each failure immediately, because a later request may fail."""
+def _read_health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Reads what fails in the control plane and in kube-system.
+
+    Records each failure immediately, because a later request may fail.
+    """
     try:
         _get(cluster, deadline, "/readyz", verbose="true")
     except ApiError as error:
+        # A server that is not ready answers with status 500, and a line such as "[-]etcd failed" for each check.
         if error.status < 500 or "[-]" not in error.message:
             raise
-        status.failing = tuple(
-            f"readyz: {name}" for name in parse_health(error.message, ok=False).failed
-        )
+        failed_checks = parse_health(error.message, ok=False).failed
+        status.failing = tuple(f"readyz: {name}" for name in failed_checks)
 
     for problem in _leaderless(cluster, deadline):
         status.failing += (problem,)
+    for problem in _incomplete_system_workloads(cluster, deadline):
+        status.failing += (problem,)
 
+
+def _incomplete_system_workloads(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
+    """Yields a text for each Deployment and DaemonSet of kube-system that lacks ready pods."""
+    # This takes more requests, so it is read only once a DaemonSet lacks a pod.
     exempt_pods = cache(lambda: _daemons_on_transitional_nodes(cluster, deadline))
-    for path, desired_field, ready_field in (
-        ("deployments", "spec.replicas", "status.readyReplicas"),
-        ("daemonsets", "status.desiredNumberScheduled", "status.numberReady"),
+
+    for kind, desired_field, ready_field in (
+        ("deployment", "spec.replicas", "status.readyReplicas"),
+        ("daemonset", "status.desiredNumberScheduled", "status.numberReady"),
     ):
-        for item in _items(cluster, deadline, f"/apis/apps/v1/namespaces/kube-system/{path}"):
-            desired = int(value_at(item, desired_field) or 0)
-            ready = int(value_at(item, ready_field) or 0)
-            if ready < desired and (
-                path == "deployments" or ready + exempt_pods()[item["metadata"]["name"]] < desired
-            ):
-                status.failing += (
-                    f"{path.removesuffix('s')} {item['metadata']['name']}: {ready} of {desired} ready",
-                )
+        for workload in _items(cluster, deadline, f"/apis/apps/v1/namespaces/kube-system/{kind}s"):
+            desired = int(value_at(workload, desired_field) or 0)
+            ready = int(value_at(workload, ready_field) or 0)
+            if ready >= desired:
+                continue
+
+            name = workload["metadata"]["name"]
+            if kind == "daemonset" and ready + exempt_pods()[name] >= desired:
+                continue
+            yield f"{kind} {name}: {ready} of {desired} ready"
 
 
 def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -> Counter[str]:
@@ -267,7 +301,7 @@ def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
     distribution runs it as a separate process."""
     for name in LEADERS:
         path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
-        answer = cluster.client.answer(path, timeout=_left(deadline, path))
+        answer = cluster.client.answer(path, timeout=_seconds_left(deadline, path))
         if answer.status == 404:
             continue
         if answer.status >= 400:
@@ -285,13 +319,13 @@ def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
             yield f"{name}: no leader for {lease_age:.0f} s"
 
 
-def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:  # noqa: ARG001 - as every part
+def _read_certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:  # noqa: ARG001 - as every part
     """Reads the serving certificate directly: a context that skips verification would not notice its expiry."""
     url = urlsplit(status.server)
     if url.scheme != "https" or not url.hostname:
         return
 
-    left = _left(deadline, "its certificate")
+    left = _seconds_left(deadline, "its certificate")
     answer = tls_handshake.ask(Listener("kube-apiserver", -1, url.hostname, url.port or 443), left)
     if answer.certificate is None:
         raise RequestError(
@@ -301,7 +335,7 @@ def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStat
     status.serves = answer.certificate.ends.timestamp()
 
 
-def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
     """Reads the nodes, and the share of their CPU and memory that pods request."""
     capacity: dict[str, Fraction] = defaultdict(Fraction)
     for node in _items(cluster, deadline, "/api/v1/nodes"):
@@ -330,6 +364,7 @@ def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction
     # Most containers request one of a few quantities, so each is counted first, and parsed once.
     counts: Counter[tuple[str, str]] = Counter()
     for pod in _items(cluster, deadline, "/api/v1/pods", fieldSelector=unfinished):
+        # The field selector does not apply to a cached list.
         if is_terminated(pod):
             continue
         for container in pod["spec"].get("containers") or []:
@@ -342,12 +377,10 @@ def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction
     return requested
 
 
-def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
-    balancers = [
-        s
-        for s in _items(cluster, deadline, "/api/v1/services")
-        if s["spec"].get("type") == "LoadBalancer"
-    ]
+def _read_load_balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+    """Counts the Services of type LoadBalancer, and finds those without an address."""
+    services = _items(cluster, deadline, "/api/v1/services")
+    balancers = [service for service in services if service["spec"].get("type") == "LoadBalancer"]
     status.balancers = len(balancers)
     pending = [
         service["metadata"]
@@ -357,7 +390,7 @@ def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus
     status.addressless = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
-def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_permissions(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
     """Reads the client's own permissions from the cluster's authorizers: from the rules for one namespace if the server
     reports them as complete, or else with one access review per verb and resource."""
     pairs = [Pair(verb, group, resource) for group, resource in NAMESPACED for verb in VERBS]
@@ -368,6 +401,7 @@ def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -
                 cluster, deadline, pair, NAMESPACE
             )
     else:
+        # A rule with resourceNames grants access only to single objects.
         rules = [rule for rule in map(Rule.of, review.get("resourceRules") or []) if not rule.names]
         for pair in pairs:
             status.rights[f"{pair.verb} {pair.resource}"] = any(
@@ -396,17 +430,18 @@ def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespac
 
 
 def _review(cluster: Cluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:
+    """Asks the API server about the client's own permissions, and returns the status of the review."""
     path = f"/apis/authorization.k8s.io/v1/{kind.lower()}s"
     body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
-    answer = cluster.client.request("POST", path, body=body, timeout=_left(deadline, path))
+    answer = cluster.client.request("POST", path, body=body, timeout=_seconds_left(deadline, path))
     return dict(answer.get("status") or {})
 
 
 _PARTS: dict[str, Callable[[Cluster, clock.Deadline, ClusterStatus], None]] = {
-    "version and latency": _version,
-    "certificate": _certificate,
-    HEALTH: _health,
-    NODES: _nodes,
-    "load balancers": _balancers,
-    "rights": _rights,
+    "version and latency": _read_version,
+    "certificate": _read_certificate,
+    HEALTH: _read_health,
+    NODES: _read_nodes,
+    "load balancers": _read_load_balancers,
+    "rights": _read_permissions,
 }

@@ -171,9 +171,11 @@ class Override:
         return cls(kind, where, path, values)
 
     def speaks_of(self, key: Key) -> bool:
+        """Whether it applies to this object."""
         return key.qualified == self.kind and self.where in {"", key.place}
 
     def covers(self, difference: Difference) -> bool:
+        """Whether it makes a difference an intended one."""
         return (
             difference.how == "different"
             and self.speaks_of(difference.key)
@@ -248,6 +250,7 @@ def gather(
             listings[name] = answer
 
     duplicates = duplicate_names({name: listing.uid for name, listing in listings.items()})
+    # The kinds that no cluster serves.
     unserved = list(kinds)
     for listing in listings.values():
         unserved = [kind for kind in unserved if kind in listing.absent]
@@ -403,6 +406,7 @@ def _differences(
 
 
 def idle(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override]) -> list[Override]:
+    """Returns the overrides that declare values, but apply to no object in any cluster."""
     keys = {Key.of(obj) for objects in sets.values() for obj in objects}
     declared = [override for override in overrides if override.values is not None]
     return [override for override in declared if not any(map(override.speaks_of, keys))]

@@ -126,6 +126,7 @@ def take(cluster: Cluster, objects: Iterable[Object]) -> None:
 
 
 def customize_for_cluster(manifest: Object, cluster: str, own: Iterable[ClusterOverride]) -> Object:
+    """Returns a copy of a manifest with the overrides of one cluster applied."""
     customized = copy.deepcopy(manifest)
     for override in own:
         if override.cluster != cluster or override.key != Key.of(manifest):

@@ -28,6 +28,7 @@ OBJECT = re.compile(r"(Service|Ingress|ServiceImport)/[^/\s]+/[^/\s]+")
 
 
 def _validated(read: Callable[[], T]) -> T:
+    """Calls ``read``, and turns a `UsageError` into the ValueError that pydantic reports."""
     try:
         return read()
     except UsageError as error:
@@ -86,6 +87,7 @@ class SetPlan(Part):
 
     @property
     def meant(self) -> list[Override]:
+        """The intended differences, parsed."""
         return [
             Override.parse(entry) if isinstance(entry, str) else entry.override
             for entry in self.overrides
@@ -312,6 +314,7 @@ def load(path: Path, clusters: Iterable[str], engines: Iterable[str]) -> Plan:
 
 
 def _names(plan: Plan) -> Iterator[Mistake]:
+    """Yields each cluster name that the plan uses, with the path of its field."""
     if plan.hub:
         yield ("hub",), plan.hub
 

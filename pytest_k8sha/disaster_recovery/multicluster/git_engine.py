@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 
 class GitEngine(HubEngine):
+    """A `HubEngine` whose members deploy the plan's ``source`` with patches. It has no weights or discovery."""
+
     unsupported: ClassVar[Mapping[Feature, str]] = {
         "weights": "it applies fixed manifests to each cluster, and neither divides nor moves replicas",
         "discovery": "it does not export Services",

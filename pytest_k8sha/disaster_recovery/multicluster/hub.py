@@ -47,6 +47,7 @@ class Placement:
         patch = []
         for override in self.overrides:
             if override.cluster == cluster and override.key == Key.of(manifest):
+                # The escapes of a JSON pointer (RFC 6901).
                 steps = [step.replace("~", "~0").replace("/", "~1") for step in override.path]
                 pointer = "".join(f"/{step}" for step in steps)
                 patch.append((pointer, override.value))
@@ -121,7 +122,7 @@ class HubEngine(ABC):
 
     @cached_property
     def hub(self) -> Cluster:
-        """Raises `NotEvaluated` unless exactly one cluster can be the hub."""
+        """The cluster that holds the engine's objects. Raises `NotEvaluated` unless exactly one can be the hub."""
         names = [self.plan.hub] if self.plan.hub else list(self.clusters)
         if self.plan.hub and self.plan.hub not in self.clusters:
             raise Inconclusive(f"the hub {self.plan.hub} is unavailable")
@@ -171,6 +172,7 @@ class HubEngine(ABC):
         self._applied = manifests
 
     def rebalance(self, workload: Object) -> None:
+        """Asks the engine to divide the replicas of a workload by the weights again."""
         self._create(self.render_rebalance(workload), self._applied)
 
     def status(self) -> Mapping[str, str]:
@@ -205,7 +207,10 @@ class HubEngine(ABC):
         return self.hub.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
 
     def _create(self, manifests: Iterable[Object], created: list[Object]) -> None:
-        """Some engines read only their own namespaces. An object there is the run's, because it did not exist."""
+        """Applies objects to the hub, and adds the new ones to ``created``. Never takes over an existing object.
+
+        Some engines read only their own namespaces. An object there is the run's, because it did not exist.
+        """
         for manifest in manifests:
             key = Key.of(manifest)
             if key not in map(Key.of, created):

@@ -212,6 +212,7 @@ def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
 
 
 def missing_permissions(status: ClusterStatus, others: Sequence[ClusterStatus]) -> list[str]:
+    """Returns the permissions that a cluster denies and one of the others grants."""
     return [
         name
         for name, allowed in status.rights.items()

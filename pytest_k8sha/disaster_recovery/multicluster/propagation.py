@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.identity import distinct
 from pytest_k8sha.clusters.kube.normalize import differences, normal
@@ -65,6 +65,7 @@ class Arrival:
     problem: str = ""
 
     def verdict(self, limit: float) -> Verdict:
+        """Judges the arrival against a limit in seconds. A cluster that could not be polled never fails."""
         result = thresholds.verdict(self.after, limit)
         if self.problem and result is Verdict.FAILED:
             return Verdict.INCONCLUSIVE
@@ -127,7 +128,9 @@ class Order:
 
     @property
     def own(self) -> list[ClusterOverride]:
-        key = Key.of(self.objects[1])
+        """The override of each cluster, which sets the replicas of the Deployment."""
+        _, deployment = self.objects
+        key = Key.of(deployment)
         return [
             ClusterOverride(name, key, ("spec", "replicas"), count)
             for name, count in self.replicas.items()
@@ -237,7 +240,7 @@ def trial(
 
 
 def _round(
-    desired: Callable[[], None],
+    submit_change: Callable[[], None],
     lacks: Callable[[Cluster], str],
     fleet: Mapping[str, Cluster],
     limit: float,
@@ -245,7 +248,7 @@ def _round(
     """Submits a change, and polls every cluster from that moment on."""
     began = clock.now()
     with ThreadPoolExecutor(max_workers=len(fleet) + 1) as pool:
-        submission = pool.submit(desired)
+        submission = pool.submit(submit_change)
         polls = {
             name: pool.submit(measure_arrival, partial(lacks, fleet[name]), began, limit)
             for name in fleet
@@ -255,31 +258,40 @@ def _round(
     return arrivals
 
 
+class _Poll(NamedTuple):
+    """One read of a cluster. The times are seconds since the change was submitted."""
+
+    sent: float
+    lacking: str
+    done: float
+
+
 def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arrival:
     """Polls until the change has arrived, or a poll that began after the limit shows that it has not."""
-    last = [0.0]
+    last_lacking = 0.0  # when the last poll was sent that did not find the change
 
-    def poll() -> tuple[float, str, float]:
+    def poll() -> _Poll:
+        nonlocal last_lacking
         sent = clock.now() - began
         lacking = lacks()
         if lacking:
-            last[0] = sent
-        return sent, lacking, clock.now() - began
+            last_lacking = sent
+        return _Poll(sent, lacking, clock.now() - began)
 
     try:
         _, lacking, done = eventually(
             poll,
             timeout=limit + RESPONSE_GRACE,
             interval=FIRST_POLL_INTERVAL,
-            accept=lambda observation: not observation[1] or observation[0] > limit,
-            describe=lambda observation: observation[1],
+            accept=lambda observation: not observation.lacking or observation.sent > limit,
+            describe=lambda observation: observation.lacking,
         )
     except WaitTimeout as error:
-        return Arrival(Interval(last[0], math.inf), problem=f"no clear answer: {error.last}")
+        return Arrival(Interval(last_lacking, math.inf), problem=f"no clear answer: {error.last}")
     except K8shaError as error:
-        return Arrival(Interval(last[0], math.inf), problem=str(error))
+        return Arrival(Interval(last_lacking, math.inf), problem=str(error))
 
-    return Arrival(Interval(last[0], math.inf if lacking else done), lacking)
+    return Arrival(Interval(last_lacking, math.inf if lacking else done), lacking)
 
 
 def _read(cluster: Cluster, desired: Order) -> list[Object]:
@@ -313,6 +325,7 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
         return ""
 
     def watch_cluster(cluster: Cluster) -> tuple[str, str]:
+        """Returns the first change that it sees, and the error that ended the watch. Either may be empty."""
         try:
             change, spent = eventually(
                 lambda: (changed(cluster), deadline.spent),

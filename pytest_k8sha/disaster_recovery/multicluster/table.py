@@ -69,6 +69,7 @@ def rights(overview: Overview) -> list[dict[str, str]]:
 
 
 def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
+    """Returns the cell with the verbs that a cluster allows on one resource."""
     allowed = {verb: status.rights.get(f"{verb} {kind}") for verb in verbs}
     if "rights" in status.unread or None in allowed.values():
         return "?"

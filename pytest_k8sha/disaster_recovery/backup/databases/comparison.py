@@ -54,7 +54,7 @@ def compare(
                 Verdict.NOT_EVALUATED, f"the dump has its rows under the name {old_name}"
             )
         else:
-            results[name] = _missing(table, cutoff, knows_past=knows_past)
+            results[name] = _judge_missing_table(table, cutoff, knows_past=knows_past)
 
     for name, table in sorted(dropped.items()):
         description = f"{table.rows} rows were restored; the source no longer has it"
@@ -63,6 +63,7 @@ def compare(
 
 
 def _times(table: Table) -> Iterable[float]:
+    """Yields every time at which the source knows the table to have existed."""
     yield from (time for time in (table.created, table.modified, table.written) if time is not None)
     yield from (time for _, time in table.row_times)
 
@@ -72,12 +73,13 @@ def _hashes(table: Table) -> Counter[str]:
 
 
 def _is_renamed(table: Table, other: Table) -> bool:
+    """Whether two tables are one under two names: equal in rows and columns, or sharing most sampled rows."""
     if table.holds(other):
         return table.columns == other.columns
     return 2 * (_hashes(table) & _hashes(other)).total() > min(len(table.sample), len(other.sample))
 
 
-def _missing(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
+def _judge_missing_table(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
     problem = f"it is not in the dump, and has {table.rows} rows"
     times = list(_times(table))
     if times and min(times) < cutoff:
@@ -97,6 +99,7 @@ def _missing(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
 
 
 def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: bool) -> TableResult:
+    """Judges a table that both sides have, by the strongest evidence: the whole table first, then sampled rows."""
     if restored.holds(table):
         return TableResult(
             Verdict.PASSED, f"all {table.rows} rows are equal", shares_rows=bool(table.rows)
@@ -104,6 +107,7 @@ def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: b
 
     counts = f"{restored.rows} rows were restored, and the source has {table.rows}"
     same_columns = table.columns == restored.columns
+    # If the source has not changed since the dump began, the dump must be equal. After deletions it may have more rows.
     is_unchanged = table.modified is not None and table.modified < cutoff
     has_no_new_rows = (
         table.written is not None and table.written < cutoff and restored.rows <= table.rows
@@ -114,6 +118,7 @@ def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: b
             Verdict.FAILED, f"{counts}{difference}, all from before the dump", "rows-differ"
         )
 
+    # Each sampled row from before the dump must be in it. With other columns the hashes differ, so only counts compare.
     older = Counter(row for row, time in table.row_times if time < cutoff)
     lost = restored.lacks(older) if same_columns else max(0, older.total() - restored.rows)
     if lost:

@@ -51,6 +51,7 @@ class DumpFiles:
         return path, int(size or 0)
 
     def latest(self) -> Latest:
+        """Returns the dump of the most recent run of the job."""
         return largest(self._run_listing(NEWEST))
 
     def _run_listing(self, script: str) -> str:

@@ -74,6 +74,7 @@ class Table:
         return _hashes(Counter(self.sample) & Counter(later.sample))
 
     def lacks(self, expected: Counter[str]) -> int:
+        """Returns how many of the ``expected`` row hashes are not in the sample."""
         return (expected - _hashes(Counter(self.sample))).total()
 
 

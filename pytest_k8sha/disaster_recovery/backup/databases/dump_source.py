@@ -63,6 +63,7 @@ def _full_name(database: DumpRestore) -> str:
 
 
 def _keywords(database: DumpRestore) -> str:
+    """Returns a regular expression for the words by which a job's command shows the database product."""
     if isinstance(database, PodDatabase):
         return database.engine.keywords
     return re.escape(str(database).split()[0])

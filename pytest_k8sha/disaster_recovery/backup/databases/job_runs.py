@@ -38,6 +38,7 @@ def runs(cronjob: Object, jobs: Iterable[Object]) -> list[Run]:
                 Run(seconds_of(status["startTime"]), seconds_of(ends[0]) if ends else None)
             )
 
+    # The Job of the last run may have been deleted. If it succeeded, the CronJob's status still has its times.
     status = cronjob.get("status") or {}
     start = status.get("lastScheduleTime")
     end = status.get("lastSuccessfulTime")

@@ -76,7 +76,8 @@ class ClaimServer:
     def __init__(self, database: StoredDumpRestore, pod: scratch_pod.ScratchPod) -> None:
         self._database = database
         self._pod = pod
-        self._dumps = dump_stores.dumps(pod.files()[0], pod.plan, pod.scripts.directory)
+        files, _ = pod.files()
+        self._dumps = dump_stores.dumps(files, pod.plan, pod.scripts.directory)
         self.damage = ""
         """Why the dump is not complete, whatever its tables hold."""
 
@@ -93,9 +94,8 @@ class ClaimServer:
 
         self._pod.start()
         errors, _ = self._pod.load()
-        self.damage = self.damage or (
-            errors and f"{path} does not restore without errors: {errors}"
-        )
+        if errors and not self.damage:
+            self.damage = f"{path} does not restore without errors: {errors}"
         return self.damage
 
     def digests(self, like: Mapping[str, Table]) -> dict[str, Table]:

@@ -50,7 +50,8 @@ def pod(
     memory = plan.scratch_memory or max(limits.get("memory", MIN_MEMORY), MIN_MEMORY, key=parse)
     server = _container(SERVER, source, original, memory)
     if user:  # an entrypoint may start as root and then change its user
-        server["securityContext"] |= {"runAsUser": user[0], "runAsGroup": user[1]}
+        uid, gid = user
+        server["securityContext"] |= {"runAsUser": uid, "runAsGroup": gid}
 
     volumes: list[Object] = [{"name": "home", "emptyDir": {"sizeLimit": plan.scratch_storage}}]
     for volume, mount in _image_volumes(source, original):
@@ -123,6 +124,7 @@ def network_policy(name: str) -> Object:
 
 
 def _container(name: str, spec: Object, like: Object, memory: str) -> Object:
+    """Returns an idle container with the image and the user of ``like``, but none of its added privileges."""
     inherited = {
         key: value
         for key, value in (spec.get("securityContext") or {}).items()
@@ -158,4 +160,5 @@ def _writer(job: Object, claim: str) -> Object:
 
 
 def claim_of(volume: Object) -> str:
+    """Returns the name of the claim behind a pod's volume; empty for another type of volume."""
     return str((volume.get("persistentVolumeClaim") or {}).get("claimName", ""))

@@ -43,6 +43,7 @@ MAX_OUTPUT = 4 << 20
 """The bytes of a script's output that are read. A failed restore can print a line for each row."""
 LISTED_ERRORS = 3
 KILLED = 137
+"""The exit code of a shell for a process that got SIGKILL, as from the OOM killer."""
 MORE_RESOURCES = (
     "raise `scratch_memory` or `scratch_storage` of the application in the restore plan"
 )
@@ -55,15 +56,19 @@ _LIST = f"""
 date +%s
 cd {DUMPS} && find . -name lost+found -prune -o -type f -exec stat -c '%Y %s %n' {{}} +
 """
+"""Prints the pod's current time, then the time, size and path of each file of the claim."""
 _COPY = f"""
 if [ -f "{DUMPS}/$1" ]; then cat "{DUMPS}/$1" > dump; exit; fi
 mkdir dump || exit
 for entry in "{DUMPS}/$1"/*; do [ "${{entry##*/}}" = lost+found ] || cp -R "$entry" dump/ || exit; done
 """
+"""Copies the file or directory ``$1`` of the claim to ``dump``."""
 _RECEIVE = f'cd {HOME} && mkdir -p "$(dirname "$1")" && head -c "$2" > "$1" && wc -c < "$1"'
+"""Writes ``$2`` bytes of standard input to the file ``$1``, and prints the size of that file."""
 _OWNERS = """
 for folder in /proc/[0-9]*; do read -r name < $folder/comm && stat -c "%u %g $name" $folder; done 2> /dev/null; true
 """
+"""Prints the user id, group id and name of each process."""
 EMPTY, DAMAGED, NO_PROGRAM, NO_SPACE = 95, 96, 97, 98
 """The exit codes of `UNPACK`. For `DAMAGED` and `NO_PROGRAM` it prints the program."""
 
@@ -110,12 +115,16 @@ class ScratchPod:
             raise Inconclusive(problem, remedy=remedy)
 
         now, *lines = done.stdout.splitlines()
-        matches = [re.fullmatch(r"(\d+) (\d+) \./(.+)", line) for line in lines]
-        return [
-            StoredFile(match[3], int(match[2]), int(match[1])) for match in matches if match
-        ], float(now)
+        files = []
+        for line in lines:
+            match = re.fullmatch(r"(\d+) (\d+) \./(.+)", line)
+            if match:
+                written, size, path = match.groups()
+                files.append(StoredFile(path, int(size), int(written)))
+        return files, float(now)
 
     def copy(self, dump: Dump) -> None:
+        """Copies a dump from the claim to where the scratch server can read it."""
         done = self._run(FILES, "copy", _COPY, dump.path)
         if done.code:
             raise Inconclusive(
@@ -186,12 +195,14 @@ class ScratchPod:
             )
 
     def load(self) -> tuple[str, int]:
+        """Loads the dump into the server. Returns its errors, and the number of harmless ones."""
         return load_errors(self._run(SERVER, "load", self.scripts.load), self.scripts)
 
     def _time_left(self) -> float:
         return max(self.deadline.left, 1.0)
 
     def _run(self, container: str, step: str, script: str, *arguments: str) -> Executed:
+        """Runs the script of one step. Raises `Inconclusive` if it is killed, or if the image lacks a program."""
         server = self.server
         command = ["sh", "-c", _RUN, "sh", script, self.plan.only_database, step, *arguments]
         client = server.cluster.client
@@ -202,6 +213,7 @@ class ScratchPod:
         if done.code == KILLED:
             raise Inconclusive(f"the step `{step}` was killed in {server}", remedy=MORE_RESOURCES)
         if done.code == COMMAND_NOT_FOUND:
+            # Such as "sh: 1: psql: not found", or "sh: line 3: psql: command not found".
             missing = re.findall(
                 r"^sh: (?:\w+:? )*?([\w.-]+): (?:command )?not found$", done.stdout, re.MULTILINE
             )

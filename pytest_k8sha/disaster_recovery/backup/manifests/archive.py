@@ -64,6 +64,7 @@ def files(path: Path) -> dict[str, bytes]:
 
 
 def _members(path: Path, problems: list[FileProblem]) -> Iterator[Member]:
+    """Yields the YAML and JSON files of a backup in any of its forms. Adds the rejected members to ``problems``."""
     if path.is_dir():
         yield from _folder(path, problems)
         return
@@ -121,6 +122,7 @@ def _zip(
     with zipfile.ZipFile(file) as content:
         members = []
         for info in content.infolist():
+            # The upper 16 bits hold the Unix mode, and this file type is a symbolic link.
             linked = (info.external_attr >> 16) & 0o170000 == 0o120000
             if _should_read(path, info.filename, problems, linked=linked) and not info.is_dir():
                 archive.declare(info.file_size)

@@ -72,6 +72,7 @@ class Key:
 
     @property
     def place(self) -> str:
+        """The name, with its namespace if it has one: ``shop/web``."""
         if not self.namespace:
             return self.name
         return f"{self.namespace}/{self.name}"
@@ -188,7 +189,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
         )
 
     # Use the server's clock, as the objects' timestamps do. The local clock may differ.
-    started = _time(cluster)
+    started = _server_time(cluster)
     objects, problems = inventory(cluster)
     if problems:
         reasons = "; ".join(f"{name}: {reason}" for name, reason in sorted(problems.items()))
@@ -202,7 +203,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
 
     target.mkdir(mode=0o700, parents=True, exist_ok=True)
     (target / METADATA).touch(mode=0o600)
-    # marks it as incomplete.
+    # Until it is written again at the end, the lack of `completed` marks the backup as interrupted.
     (target / METADATA).write_text(json.dumps({"kind": KIND, "started": started}))
     counts = Counter[str]()
     left_out = Counter[str]()
@@ -238,7 +239,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
             "version": cluster.capabilities.version,
         },
         "started": started,
-        "completed": _time(cluster),
+        "completed": _server_time(cluster),
         "counts": counts,
         "leftOut": left_out,
         "files": digests,
@@ -247,7 +248,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
     return read(target)
 
 
-def _time(cluster: Cluster) -> str:
+def _server_time(cluster: Cluster) -> str:
     return datetime.fromtimestamp(control_plane.server_time(cluster), UTC).isoformat()
 
 
@@ -257,7 +258,7 @@ def read(path: Path) -> Backup:
     objects."""
     backup = Backup(path, {})
     problems: list[FileProblem] = []
-    for name, content in _below(archive.files(path)).items():
+    for name, content in _without_top_folder(archive.files(path)).items():
         backup.digests[name] = sha256(content).hexdigest()
         if name == METADATA:
             backup.about = _about(content, name, problems)
@@ -301,7 +302,7 @@ def read(path: Path) -> Backup:
     return backup
 
 
-def _below(files: dict[str, bytes]) -> dict[str, bytes]:
+def _without_top_folder(files: dict[str, bytes]) -> dict[str, bytes]:
     """Returns the files by their names within the backup, even if the archive includes the top folder, as with ``tar
     czf b.tgz backup``."""
     top = next(iter(files)).partition("/")[0]
@@ -311,6 +312,7 @@ def _below(files: dict[str, bytes]) -> dict[str, bytes]:
 
 
 def _objects(content: bytes, name: str, problems: list[FileProblem]) -> Iterable[Object]:
+    """Yields the valid objects of a file, including the items of Lists. Adds the others to ``problems``."""
     for document in _documents(content, name, problems):
         if document is None:
             continue
@@ -336,6 +338,7 @@ def _objects(content: bytes, name: str, problems: list[FileProblem]) -> Iterable
 
 
 def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[Any]:
+    """Parses a YAML or JSON file. Adds its errors to ``problems``."""
     try:
         text = manifests.decoded(content)
     except UnicodeDecodeError as error:
@@ -350,6 +353,7 @@ def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[A
         ]
 
     def once(pairs: list[tuple[str, Any]]) -> Object:
+        """Reports a duplicate key, of which `json.loads` would silently keep the last value."""
         mapping = dict(pairs)
         if len(mapping) < len(pairs):
             ((duplicate, _),) = Counter(key for key, _ in pairs).most_common(1)
@@ -399,6 +403,7 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
 
 
 def _about(content: bytes, name: str, problems: list[FileProblem]) -> dict[str, Any]:
+    """Returns the content of ``metadata.json``; empty if it is invalid, or if another tool wrote it."""
     documents = _documents(content, name, problems)
     if not documents or not isinstance(documents[0], dict):
         problems.append(FileProblem(name, 0, "", "one JSON object is expected"))

@@ -55,13 +55,15 @@ class Completeness:
         """Marks mismatching objects as unknown if their restore request got no response, since the backup may be
         valid."""
         for key, reason in unanswered.items():
-            if self.classes[key][0] in FAILING:
+            class_, _ = self.classes[key]
+            if class_ in FAILING:
                 self.classes[key] = (
                     Class.UNKNOWN,
                     f"its restore request got no response: {reason}",
                 )
 
     def of(self, selected: Class) -> dict[Key, str]:
+        """Returns the objects of one class, sorted, each with its reason."""
         return {
             key: reason
             for key, (class_, reason) in sorted(self.classes.items())
@@ -84,9 +86,8 @@ def compare(
             completeness.classes[key] = (Class.SKIPPED, rule)
         elif (other := actual.get(key)) is not None:
             completeness.classes[key] = _classify(obj, other)
-            if (obj.get("metadata") or {}).get("ownerReferences") and not other["metadata"].get(
-                "ownerReferences"
-            ):
+            had_owner = (obj.get("metadata") or {}).get("ownerReferences")
+            if had_owner and not other["metadata"].get("ownerReferences"):
                 completeness.orphans.append(key)
         elif reason := unlisted.get(f"{key.kind}.{key.group}") or unlisted.get(f"*.{key.group}"):
             completeness.classes[key] = (Class.UNKNOWN, f"it could not be read: {reason}")
@@ -100,7 +101,10 @@ def compare(
 
 
 def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
-    """Ignores the API version, which depends on how the object was read and not on the object."""
+    """Returns whether two objects are equal, with the fields that differ.
+
+    Ignores the API version, which depends on how the object was read and not on the object.
+    """
     expected = {**expected, "apiVersion": actual.get("apiVersion", expected.get("apiVersion"))}
     paths = normalize.differences(normalize.normal(expected), normalize.normal(actual))
     if paths:

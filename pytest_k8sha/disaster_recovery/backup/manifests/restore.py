@@ -42,29 +42,36 @@ _SERVER_FIELDS = {*normalize.METADATA} - {
 
 @dataclass
 class Restored:
-    """``refused`` holds the server's message for each rejected object. ``unanswered`` holds the reason for each unknown
-    result: the server was busy, the connection failed, or a dependency got no response."""
+    """The result of a restore: the number of applied objects, and the objects that were not applied.
+
+    ``refused`` holds the server's message for each rejected object. ``unanswered`` holds the reason for each unknown
+    result: the server was busy, the connection failed, or a dependency got no response.
+    """
 
     applied: int = 0
     refused: dict[Key, str] = field(default_factory=dict)
     unanswered: dict[Key, str] = field(default_factory=dict)
 
     def put(self, key: Key, error: K8shaError | None) -> None:
+        """Records the result for one object. ``error`` is None if it was applied."""
         if error is None:
             self.applied += 1
-            return
+        elif self._is_refusal(error):
+            self.refused[key] = str(error)
+        else:
+            self.unanswered[key] = str(error)
 
+    def _is_refusal(self, error: K8shaError) -> bool:
+        """Whether an error shows that the cluster does not accept the object."""
         last = error.__cause__ if isinstance(error, WaitTimeout) else error
         status = last.status if isinstance(last, ApiError) else 0
         if isinstance(last, NotEvaluated) or status == 404:
             # An unanswered request may explain the missing kind or namespace.
-            refused = not self.unanswered
-        else:
-            refused = (400 <= status < 500 and status not in {401, 429}) or UNKNOWN_FIELD in str(
-                last
-            )
+            return not self.unanswered
 
-        (self.refused if refused else self.unanswered)[key] = str(error)
+        # Invalid credentials (401) and throttling (429) say nothing about the object.
+        is_client_error = 400 <= status < 500 and status not in {401, 429}
+        return is_client_error or UNKNOWN_FIELD in str(last)
 
 
 def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Restored:
@@ -73,35 +80,12 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
     Raises `UsageError`, before changing anything, if k8sha did not create the cluster, if its impact ceiling is below
     *disrupt*, if the rules exclude every object, or, without ``overwrite``, if it already has an object of the backup.
     """
-    if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
-        origin = "" if cluster.state.made else "was not created by k8sha and "
-        raise UsageError(
-            f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
-            remedy="restore into a cluster that `k8sha up` created",
-        )
-
-    restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
-    if not restorable:
-        left = "; ".join(
-            f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3]
-        )
-        problem = f"the backup {backup.path.name} contains no restorable objects ({left})"
-        raise UsageError(
-            problem, remedy="back up the objects that users created, with `k8sha backup manifests`"
-        )
-
+    _require_disposable(cluster)
+    restorable = _restorable_objects(backup)
     if not overwrite:
-        current, _ = inventory(cluster)
-        # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
-        present = sorted(
-            key for key in restorable if key in current and not normalize.skipped(current[key])
-        )
-        if present:
-            raise UsageError(
-                f"the cluster {cluster.name} already holds {len(present)} objects of the backup, such as {present[0]}",
-                remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
-            )
+        _require_no_conflict(cluster, restorable)
 
+    # The objects of one rank are applied in parallel. The next rank waits until they can be used.
     restored = Restored()
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for _, group in groupby(in_order(restorable), key=lambda item: _rank(item[0])):
@@ -111,13 +95,50 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
 
             failed = {*restored.refused, *restored.unanswered}
             applied = {key: obj for key, obj in batch if key not in failed}
-            if batch[0][0].kind == "CustomResourceDefinition":
+            first_key, _ = batch[0]
+            if first_key.kind == "CustomResourceDefinition":
                 _await_kinds(cluster, applied, restored)
-            elif batch[0][0].qualified == "Namespace":
+            elif first_key.qualified == "Namespace":
                 # Until the namespace has a ServiceAccount, pods are rejected as forbidden, which is not retried.
                 with suppress(K8shaError):
                     list(pool.map(lambda key: cluster.await_namespace(key.name), applied))
     return restored
+
+
+def _require_disposable(cluster: Cluster) -> None:
+    if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
+        origin = "" if cluster.state.made else "was not created by k8sha and "
+        raise UsageError(
+            f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
+            remedy="restore into a cluster that `k8sha up` created",
+        )
+
+
+def _restorable_objects(backup: Backup) -> dict[Key, Object]:
+    """Returns the objects that no rule excludes. Raises `UsageError` if there are none."""
+    restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
+    if restorable:
+        return restorable
+
+    examples = sorted(backup.objects.items())[:3]
+    reasons = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in examples)
+    raise UsageError(
+        f"the backup {backup.path.name} contains no restorable objects ({reasons})",
+        remedy="back up the objects that users created, with `k8sha backup manifests`",
+    )
+
+
+def _require_no_conflict(cluster: Cluster, restorable: Mapping[Key, Object]) -> None:
+    current, _ = inventory(cluster)
+    # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
+    conflicts = sorted(
+        key for key in restorable if key in current and not normalize.skipped(current[key])
+    )
+    if conflicts:
+        raise UsageError(
+            f"the cluster {cluster.name} already holds {len(conflicts)} objects of the backup, such as {conflicts[0]}",
+            remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
+        )
 
 
 def in_order(objects: Mapping[Key, Object]) -> list[tuple[Key, Object]]:
@@ -126,9 +147,11 @@ def in_order(objects: Mapping[Key, Object]) -> list[tuple[Key, Object]]:
 
 
 def _rank(key: Key) -> int:
+    """Returns the step in which an object is restored: first the kinds of `ORDER`, then all others, then `_LAST`."""
     if key.group in _LAST:
         return len(ORDER) + 1 + _LAST.index(key.group)
 
+    # A custom kind may have the name of a built-in one, as the Service of Knative does.
     is_custom = "." in key.group and not key.group.endswith(".k8s.io")
     if key.kind in ORDER and not is_custom:
         return ORDER.index(key.kind)
@@ -146,8 +169,10 @@ def clean(obj: Mapping[str, Any]) -> Object:
     if not isinstance(spec, dict):
         return cleaned
 
+    # The target cluster assigns these fields itself, and the values of the source would be wrong there.
     match normalize.built_in(cleaned):
         case "Service":
+            # "None" is not an assigned address: it declares a headless Service.
             if spec.get("clusterIP") != "None":
                 spec.pop("clusterIP", None)
                 spec.pop("clusterIPs", None)
@@ -160,6 +185,7 @@ def clean(obj: Mapping[str, Any]) -> Object:
             for key in ("uid", "resourceVersion"):
                 (spec.get("claimRef") or {}).pop(key, None)
         case "Job" if not spec.get("manualSelector"):
+            # The generated selector and labels hold the uid of the old Job.
             spec.pop("selector", None)
             labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
             for key in [key for key in labels if "controller-uid" in key]:
@@ -198,6 +224,7 @@ def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Rest
     definitions = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 
     def settled(name: str) -> dict[str, Object]:
+        """Returns the conditions of a definition by type, once it is established or its names are refused."""
         conditions = {
             c["type"]: c for c in definitions.get(name).get("status", {}).get("conditions") or []
         }
@@ -222,6 +249,6 @@ def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Rest
             )
         except K8shaError as error:
             restored.unanswered[key] = f"its kind is not served yet: {error}"
-        restored.applied -= 1
+        restored.applied -= 1  # it was counted when the API server stored it
 
     cluster.await_kinds(served, timeout=_ESTABLISHED_TIMEOUT)

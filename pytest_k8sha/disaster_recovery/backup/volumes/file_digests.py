@@ -80,6 +80,8 @@ def parse(output: str) -> Tree:
 
     stats, hashes, links = (part.splitlines() for part in parts)
     contents = dict(zip(links[::2], links[1::2], strict=True))
+    # Each line is 64 hex digits, two spaces and the name. GNU sha256sum starts it with a backslash if it has escaped
+    # the name.
     for line in hashes:
         escaped = line.startswith("\\")
         line = line.removeprefix("\\")
@@ -115,6 +117,7 @@ def digest(tree: Mapping[str, Entry]) -> str:
 
 
 def differences(expected: Mapping[str, Entry], restored: Mapping[str, Entry]) -> list[str]:
+    """Returns a sentence for each path that is missing, extra or different in the restored tree."""
     messages = []
     for name in sorted(expected.keys() | restored.keys()):
         before = expected.get(name)

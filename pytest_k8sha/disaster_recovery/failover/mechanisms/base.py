@@ -26,13 +26,17 @@ class MechanismFailed(EnvironmentFailure):
 
 @dataclass(frozen=True)
 class Status:
-    """``active`` is the member that serves. ``ready``: a standby can take over. ``calm``: no cooldown from an earlier
-    failover prevents it. Both default to true if the mechanism does not report them."""
+    """What a failover mechanism reports about itself.
+
+    ``active`` is the member that serves. ``ready``: a standby can take over. ``calm``: no cooldown from an earlier
+    failover prevents it. Both default to true if the mechanism does not report them.
+    """
 
     active: str
     ready: bool = True
     calm: bool = True
     said: str = ""
+    """The mechanism's own description of its state, if it gives one."""
 
 
 class Mechanism(Protocol):

@@ -67,7 +67,10 @@ def _call(url: str, timeout: float, method: str, headers: Mapping[str, str]) -> 
 
 
 class Ordered:
-    """Sends each command as the plan defines it. ``headers`` are sent with every call."""
+    """The mechanism of the kind ``orders``: runs the program or HTTP call that the plan defines for each command.
+
+    ``headers`` are sent with every call.
+    """
 
     def __init__(
         self,

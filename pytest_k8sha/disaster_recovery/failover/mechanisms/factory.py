@@ -56,7 +56,7 @@ def example_service(clusters: Mapping[str, Cluster], folder: Path) -> AbstractCo
 
 
 class ObjectPatch(Pointed):
-    """For controllers that read the active member from a field of a Kubernetes object."""
+    """Switches by patching a field of a Kubernetes object, from which a controller reads the active member."""
 
     def __init__(self, keys: Patched, names: list[str], cluster: Cluster) -> None:
         super().__init__(names)
@@ -144,7 +144,10 @@ class DnsUpdate(Pointed):
         members = [
             member for member, address in self._config.addresses.items() if address in addresses
         ]
-        answered = members[0] if len(members) == 1 else ", ".join(sorted(addresses)) or "no address"
+        if len(members) == 1:
+            answered = members[0]
+        else:  # `status_of` rejects this text, and quotes it
+            answered = ", ".join(sorted(addresses)) or "no address"
         return status_of(answered, self._names, f"the address of {name}")
 
     def switch(self, to: str) -> None:

@@ -60,6 +60,7 @@ class _Spec(Spec):
 
     @property
     def choice(self) -> Choice:
+        # Neither a count nor a percentage limits the targets.
         return Choice(count=None, percent=None)
 
 
@@ -129,6 +130,7 @@ class SiteEngine(MembersEngine):
             component: self._cluster.faults.running(component)
             for component in self._part.components
         }
+        # A control plane process has the number of its member. The target of a plan's action has a negative one.
         programs = [
             Target(c, f"member-{n}", member=n) for c, numbers in running.items() for n in numbers
         ]

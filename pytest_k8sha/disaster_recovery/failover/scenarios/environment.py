@@ -40,7 +40,10 @@ _READY_TIMEOUT = 60.0
 
 @dataclass
 class DrillEnvironment:
-    """``path`` is the plan file; ``folder`` holds the files that the scenarios write."""
+    """What a failover scenario works with: the clusters, the plan and its mechanism.
+
+    ``path`` is the plan file; ``folder`` holds the files that the scenarios write.
+    """
 
     clusters: Mapping[str, Cluster]
     plan: Plan
@@ -79,6 +82,7 @@ class DrillEnvironment:
         return self.plan.names[1]
 
     def experiment(self, name: str, part: Part) -> Losing:
+        """Returns the experiment that makes a part of the member ``name`` fail."""
         return cluster_faults.experiment(
             self.clusters[name], self.plan.members[name], part, self.base
         )
@@ -164,6 +168,7 @@ class DrillEnvironment:
         eventually(self.mechanism.status, what=condition, timeout=_READY_TIMEOUT, accept=accept)
 
     def back(self) -> Return:
+        """Fails back to the primary, as the function `back` does."""
         return back(self.plan, self.mechanism)
 
 
@@ -198,7 +203,8 @@ def back(plan: Plan, how: Mechanism) -> Return:
             growth=1.0,
         )
     except (WaitTimeout, MechanismFailed) as error:
-        refusal, ordered_at = str(error), clock.now()
+        refusal = str(error)
+        ordered_at = clock.now()
         try:
             how.switch(first)
         except (SwitchRefused, MechanismFailed) as second:
@@ -213,6 +219,6 @@ def home(path: Path, clusters: Mapping[str, Cluster] | None = None) -> None:
     Raises the same as `back`, and `FileProblems` and `MechanismFailed`.
     """
     plan = load(path)
-    patched = mechanism(plan, path.parent, clusters)
-    if patched.status().active != plan.names[0]:
-        back(plan, patched)
+    failover_mechanism = mechanism(plan, path.parent, clusters)
+    if failover_mechanism.status().active != plan.names[0]:
+        back(plan, failover_mechanism)

@@ -41,7 +41,8 @@ def missing_ledger(service: Service, cluster: Cluster) -> str:
     try:
         remedy = "start the service, or set service.ledger: false if it does not accept writes"
         status = first_answer("PUT", f"{url}/1", _PAYLOAD, remedy=remedy).status
-        stored, reason = status < 300, f"a PUT returned {status}"
+        stored = status < 300
+        reason = f"a PUT returned {status}"
         if stored:  # some servers answer every request with 200
             stored = _is_ledger(first_answer("GET", url, remedy=remedy))
             reason += ", and its record cannot be read"
@@ -68,6 +69,7 @@ def first_answer(
         except http_request.FAILURES as error:
             raise AssertionError(f"{type(error).__name__}: {error}") from error
 
+        # 501 is a final answer: the server does not support the method.
         if reply.status in {408, 429} or (
             reply.status >= 500 and reply.status != HTTPStatus.NOT_IMPLEMENTED
         ):

@@ -36,7 +36,9 @@ NAME_THE_MEMBER = "set service.header or service.body to identify the cluster th
 
 
 class ReadTraffic(Traffic):
-    """Takes the serving member from a response's header or body, or else from the status of the mechanism.
+    """The traffic of users who only read.
+
+    Takes the serving member from a response's header or body, or else from the status of the mechanism.
 
     Entering raises `Inconclusive` if the service does not respond reliably.
     """
@@ -102,6 +104,7 @@ class ReadTraffic(Traffic):
     def _streak(self, since: float) -> list[Sample]:
         """Returns the latest reads if enough succeeded in a row. Stops at a request in flight, which may still fail."""
         samples = sorted(self.probe.samples(), key=lambda sample: sample.k)
+        # `k` numbers the requests, so this keeps those before the first gap.
         completed = [s for index, s in enumerate(samples) if s.k == samples[0].k + index]
         sent = [
             sample
@@ -139,6 +142,10 @@ class ReadTraffic(Traffic):
         return self._statuses[after].active
 
     def _target(self) -> Target:
+        """Returns the probe's target, with a way to tell the serving member from a response, if there is one.
+
+        That is the plan's ``body`` pattern, or else its header, or else a member's name anywhere in the body.
+        """
         service = self.service
         target = Target(self.service.url, fresh=True)
         reply = ledger_detection.first_answer(
@@ -159,6 +166,7 @@ class ReadTraffic(Traffic):
             self._require_member(reply.headers.get(header.lower()), f"the header {header}")
             return replace(target, instance=f"header:{header}")
         else:
+            # Longer names come first, so that "east-2" is not taken for "east".
             pattern = rf"\b({'|'.join(map(re.escape, sorted(self._plan.names, key=len, reverse=True)))})\b"
             if not (
                 _match(pattern, reply.text)

@@ -101,9 +101,11 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     }
     unnoticed = not trial.affected_users(until=restored.start)
     harmless = unnoticed or trial.recovery().hi <= stage.plan.objectives.rto
-    stayed = (
-        not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
-    )
+    if stage.no_ledger:  # members may share the reads, so others may serve too
+        stayed = not taken_over and stage.first in serving
+    else:
+        stayed = serving <= {stage.first}
+
     if part is not SERVERS and harmless and trial.by_status and (stayed or unnoticed):
         problem = f"{part.title}: the responses do not show that users left {stage.first}"
         raise Inconclusive(problem, remedy=NAME_THE_MEMBER)
@@ -124,9 +126,8 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
     pause = stage.plan.objectives.pause
     share = stage.plan.members[stage.first].weight
     mechanism = stage.mechanism
-    command, member = (
-        (mechanism.switch, stage.second) if action == "switch" else (mechanism.drain, stage.first)
-    )
+    command: Callable[[str], None] = mechanism.switch if action == "switch" else mechanism.drain
+    member = stage.second if action == "switch" else stage.first
     with stage.served() as traffic:
         with traffic.measurement.fault(f"{action} is ordered") as mark:
             answer = _send_command(command, member)
@@ -203,7 +204,9 @@ def flap(stage: DrillEnvironment) -> Trial:
             )
         failback = _fail_back(stage, traffic)
 
-    reports = [first_loss.report, *([second_loss.report] if ratio else [])]
+    reports = [first_loss.report]
+    if ratio:
+        reports.append(second_loss.report)
     return _collect_trial(
         stage, traffic, "the network flaps", reports=reports, returned=failback, held=ratio
     )
@@ -258,6 +261,7 @@ def _await(traffic: Traffic, condition: Callable[[], object], timeout: float, go
 
 
 def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
+    """Waits until users have had enough responses to requests that were sent after ``since``, or until the timeout."""
     goal = "the pause is over, and users are served"
     _await(
         traffic,

@@ -65,6 +65,8 @@ class Store(HttpStore):
 
 @dataclass
 class Writes:
+    """The numbered writes of one group of clients: the ledger that records them, and the URL that stores them."""
+
     ledger: Ledger
     store: Store
     url: str
@@ -112,6 +114,7 @@ class Traffic:
     folder: Path
     cluster: Cluster
     book: str = field(default_factory=lambda: nonce("trial"))
+    """The name under which the service stores the users' records."""
     _stack: ExitStack = field(default_factory=ExitStack)
     _records: dict[str, list[Record]] = field(default_factory=dict)
     _unread: K8shaError | None = None
@@ -188,6 +191,7 @@ class Traffic:
         ledger_url = f"{url.rstrip('/')}/{ledger_id}"
         ledger = Ledger.open(self.folder / f"{ledger_id}.ledger")
         store = Store(ledger_url, self.service.header, self.timeout)
+        # Enough threads for all writes that can be waiting for their timeout at once, within limits.
         threads = max(THREADS, min(int(1.2 * rate * self.timeout), 10 * THREADS))
         writer = self.measurement.add_ledger(ledger, store, rate=rate, threads=threads)
         return Writes(ledger, store, ledger_url, writer)
@@ -208,6 +212,7 @@ class Traffic:
         """Called before each evaluation of a condition."""
 
     def acks(self) -> list[AcknowledgedWrite]:
+        """Returns the acknowledged writes of all clients, including those that bypass the mechanism."""
         return [ack for writes in self.sorts.values() for ack in writes.acks()]
 
     def answers(self) -> list[AcknowledgedWrite]:
@@ -233,6 +238,7 @@ class Traffic:
         }
 
     def served(self, fault: Fault) -> bool:
+        """Whether both reads and writes have recovered from a fault."""
         reads = self.probe.outage()
         writes = self.write_outage()
         return reads.recovery_of(fault).bounded and writes.recovery_of(fault).bounded
@@ -256,7 +262,7 @@ class Traffic:
         Raises `WaitTimeout` if they cannot be read.
         """
         now = clock.now()
-        # read first: users keep writing, and every record must be in the ledger.
+        # The records are read first: users keep writing, and every record must be in the ledger.
         read = self._read(writes)
         return writes.known(now).compare(read, inject=inject)
 

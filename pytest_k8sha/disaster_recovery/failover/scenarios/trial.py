@@ -94,6 +94,7 @@ class Trial:
 
     @property
     def moved(self) -> bool:
+        """Whether the standby served any user."""
         return any(ack.member == self.second for ack in self.acks["users"])
 
     def affected_users(self, until: float) -> bool:
@@ -116,6 +117,7 @@ class Trial:
 
     @property
     def inject(self) -> Interval:
+        """When the fault or command under test was injected."""
         return span(self.fault)
 
     def recovery(self, after: Fault | None = None) -> Interval:
@@ -146,6 +148,7 @@ class Trial:
         return worst(totals)
 
     def _next(self, fault: Fault) -> float:
+        """Returns when the step after this one began; infinity for the last step."""
         return min((other.start for other in self.faults if other.start > fault.start), default=inf)
 
 
@@ -161,6 +164,7 @@ def return_time(
     requested = back.fault.start if back else inf
     terms = writer_terms([ack for group in acks.values() for ack in group])
     members = [term.member for term in terms]
+    # An automatic failback looks like A, B, A: the primary writes last, and no other member has two terms.
     if len(members) < 3 or members[-1] != first or len({*members}) < len(members) - 1:
         return requested
 

@@ -158,7 +158,9 @@ def test_a_volume_is_read_where_it_is_used(phases: list[str]) -> None:
     ]
     pods.insert(0, {"spec": {"nodeName": "of another claim"}, "status": {"phase": "Running"}})
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: pods))
-    assert helper_pod._user(cluster, "shop", "photos", "")["spec"]["nodeName"] == "Running"
+    assert (
+        helper_pod._pod_using_claim(cluster, "shop", "photos", "")["spec"]["nodeName"] == "Running"
+    )
 
 
 def snapshotted(  # noqa: PLR0913, RUF100

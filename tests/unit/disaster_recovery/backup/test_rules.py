@@ -206,7 +206,7 @@ def test_an_empty_cluster_has_nothing_to_back_up(
 ) -> None:
     """An empty backup would restore, which proves nothing; no folder is made for it."""
     here = {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))}
-    monkeypatch.setattr(backup, "_time", lambda _: BEGAN)
+    monkeypatch.setattr(backup, "_server_time", lambda _: BEGAN)
     monkeypatch.setattr(backup, "inventory", lambda _: (here, {}))
     cluster: Any = SimpleNamespace(name="east")
     with pytest.raises(NotEvaluated, match="nothing to back up"):
