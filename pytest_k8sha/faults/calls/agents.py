@@ -47,7 +47,10 @@ class Agents:
         self._journalled: dict[str, int] = {}
 
     def start(self, nodes: Collection[str]) -> None:
-        """Raises `NotEvaluated` if the image is not available, or does not run."""
+        """Starts an agent on each of the nodes that has none.
+
+        Raises `NotEvaluated` if the image is not available, or does not run.
+        """
         cluster = self._cluster
         new = sorted(set(nodes) - self.sessions.keys())
         if not new:
@@ -126,7 +129,10 @@ class Agents:
         return {"metadata": {"name": nonce("proxy"), "namespace": self._namespace}, "spec": spec}
 
     def ask(self, node: str, request: dict[str, Any]) -> dict[str, Any]:
-        """Raises `Inconclusive` if the agent has ended, or cannot change the pod's network."""
+        """Sends a request to the agent of a node, and returns its answer.
+
+        Raises `Inconclusive` if the agent has ended, or cannot change the pod's network.
+        """
         try:
             _, line = self.sessions[node].ask(json.dumps(request).encode() + b"\n", b"= ", _ANSWER)
         except RequestError as error:
@@ -141,7 +147,10 @@ class Agents:
         return answer
 
     def stop(self) -> None:
-        """Never raises: the pod of an agent that does not answer removes the rules when the run deletes it."""
+        """Ends all agents, which removes their rules, and deletes their namespace.
+
+        Never raises: the pod of an agent that does not answer removes the rules when the run deletes it.
+        """
         for node, session in self.sessions.items():
             try:
                 session.ask(b"\n", b"= ", _ANSWER)

@@ -85,6 +85,7 @@ class Application:
         return matches or [c for c in fitting if f"{c.name}.{c.namespace}" == name]
 
     def name_of(self, component: Component) -> str:
+        """Returns the shortest name that identifies a component: without its namespace if that is unique."""
         namesakes = self._find(
             component.name, self._services if component.kind == "Service" else self.workloads
         )
@@ -94,6 +95,7 @@ class Application:
         return f"{component.name}.{component.namespace}"
 
     def callers(self, name: str) -> list[Component]:
+        """Returns the workloads with this name."""
         return self._find(name, self.workloads)
 
     def target(self, name: str) -> Component | None:
@@ -184,7 +186,8 @@ class Application:
 
     def describe(self, name: str) -> tuple[str, int]:
         """Returns a target as the dependency map names it, and its port."""
-        (host, port), target = _split(name), self.target(name)
+        host, port = _split(name)
+        target = self.target(name)
         if not target:
             return (host, port)
         return (str(target), port or max(target.addresses.values(), default=0))
@@ -228,15 +231,16 @@ def ips_of(pod: Object) -> list[str]:
 
 
 def _split(name: str) -> tuple[str, int]:
-    host, _, port = (
-        name.rpartition(":")
-        if name.rpartition(":")[2].isdigit() and ":" in name
-        else (name, "", "0")
-    )
+    """Splits ``db.shop.svc:5432`` into ``db.shop`` and 5432. Without a port, that is 0."""
+    host, colon, port = name.rpartition(":")
+    if not (colon and port.isdigit()):
+        host = name
+        port = "0"
     return host.strip("[]").removesuffix(".cluster.local").removesuffix(".svc"), int(port)
 
 
 def _workload_of(pod: Object) -> tuple[str, str, str]:
+    """Returns the kind, namespace and name of a pod's workload. A Deployment is derived from its ReplicaSet's name."""
     owner = owner_of(pod)
     namespace = pod["metadata"]["namespace"]
     if owner.get("kind") == "ReplicaSet" and (template := labels_of(pod).get("pod-template-hash")):

@@ -49,6 +49,7 @@ def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
 
 
 def require_effect(faults: Iterable[CallFault], calls: Sequence[Call]) -> None:
+    """Raises `Inconclusive` unless each fault has affected one of the calls."""
     for fault in faults:
         observation = effect(fault, calls)
         if not observation.holds:
@@ -66,6 +67,7 @@ class CallsEngine:
         self._pods: list[Object] = []
 
     def _workloads(self, order: ExperimentSpec) -> tuple[Application, list[Object]]:
+        """Reads the experiment's namespace. Returns its workloads, and the pods of the caller."""
         application = Application(self._cluster, lambda _: [])
         application.namespaces = [order.spec.calls.namespace] if order.spec.calls else []
         application.refresh()
@@ -83,14 +85,11 @@ class CallsEngine:
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:  # noqa: ARG002
         """The pods keep running, so only a system namespace is a risk."""
-        return {
-            "system": preflight.pod_risks(self._pods, [], [target.uid for target in chosen])[
-                "system"
-            ]
-        }
+        risks = preflight.pod_risks(self._pods, [], [target.uid for target in chosen])
+        return {"system": risks["system"]}
 
     def steady(self, order: ExperimentSpec) -> Observation:
-        pods = self._workloads(order)[1]
+        _, pods = self._workloads(order)
         caller = order.spec.call_fault.dependency.caller
         ready = sum(map(is_serving, pods))
         return Observation(

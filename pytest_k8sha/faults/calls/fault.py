@@ -51,7 +51,10 @@ class Dependency(NamedTuple):
 
 @dataclass(frozen=True)
 class CallFault:
-    """``value`` is the duration of a delay, or the status. Raises `UsageError` if it does not fit the action."""
+    """A fault on the calls of one dependency, written as ``cart -> redis delay 2s``.
+
+    ``value`` is the duration of a delay, or the status. Raises `UsageError` if it does not fit the action.
+    """
 
     dependency: Dependency
     action: str

@@ -27,7 +27,10 @@ REMEDIES = {
 
 @dataclass(frozen=True)
 class Problem:
-    """``kind`` is a key of `REMEDIES`."""
+    """Something that a run shows to be wrong with how a caller handles a fault.
+
+    ``kind`` is a key of `REMEDIES`.
+    """
 
     kind: str
     text: str
@@ -36,8 +39,11 @@ class Problem:
 
 @dataclass
 class Findings:
-    """``behind`` returns the workloads that answer the calls to a target. ``required`` is what the test allows to be
-    required, each as ``TARGET`` or ``CALLER -> TARGET``."""
+    """Interprets the runs of a finished search.
+
+    ``behind`` returns the workloads that answer the calls to a target. ``required`` is what the test allows to be
+    required, each as ``TARGET`` or ``CALLER -> TARGET``.
+    """
 
     search: Search
     behind: Callable[[str], set[str]]
@@ -46,6 +52,7 @@ class Findings:
 
     @property
     def runs(self) -> list[Run]:
+        """The runs in which every fault hit a call."""
         return [run for run in self.search.results.values() if run.had_effect]
 
     @property
@@ -54,6 +61,7 @@ class Findings:
         return list(dict.fromkeys(dependency for run in runs for dependency in run.counts))
 
     def runs_of(self, dependency: Dependency) -> list[Run]:
+        """Returns the runs whose last fault is on this dependency."""
         return [run for run in self.runs if run.faults[-1].dependency == dependency]
 
     def smallest_sets(self) -> list[Run]:
@@ -69,7 +77,11 @@ class Findings:
         ]
 
     def need(self, dependency: Dependency) -> Need:
-        """Empty if the search has not shown it."""
+        """Returns how the application needs a dependency; empty if the search has not shown it.
+
+        It is ``required`` if a fault on it alone fails the test, ``fallback`` if it does so only together with others,
+        and ``optional`` if the test survives both its refusal and its hang.
+        """
         sets = [
             run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)
         ]
@@ -109,6 +121,7 @@ class Findings:
         ):
             chain.append(max(outer, key=growth.__getitem__))
 
+        # The growth of an inner call includes the retries of the outer ones, so it is divided by theirs.
         totals = [max(1.0, growth[dependency]) for dependency in chain]
         return [
             (d, max(1, int(total / outer)))
@@ -116,6 +129,7 @@ class Findings:
         ]
 
     def problems(self) -> list[Problem]:
+        """Returns the problems that the runs show, one for each kind and dependency."""
         problems: dict[tuple[str, Dependency], Problem] = {}
         for run in self.runs:
             # A wrong timeout explains why the dependency is required.
@@ -217,10 +231,14 @@ class Findings:
         return bool(run.blocked or run.timed_out)
 
     def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
+        """Yields a problem if the faulty call is retried, and a caller further up the chain retries too."""
         chain = self.attempts(run)
         retrying = [(dependency, count) for dependency, count in reversed(chain) if count > 1]
-        if len(retrying) > 1 and chain[0][1] > 1:
-            dependency = chain[0][0]
+        if len(retrying) < 2:
+            return
+
+        dependency, innermost_attempts = chain[0]
+        if innermost_attempts > 1:
             total = run.counts[dependency] // self.search.parent(run).counts[dependency]
             factors = ", ".join(
                 f"{d.caller} tries {d.target} {count} times" for d, count in retrying
@@ -231,6 +249,7 @@ class Findings:
             )
 
     def _unexpected(self, run: Run) -> Iterator[tuple[str, str]]:
+        """Yields a problem if one fault fails the test, and the test does not list that dependency as required."""
         caller, target = run.faults[0].dependency
         names = {
             name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")

@@ -41,6 +41,7 @@ class Proxy:
         """The UIDs of the pods that an agent has found."""
         self._faults: list[CallFault] = []
         self._observers: list[bool] = []
+        """For each open `observing` block, its ``close``."""
         self._calls: dict[tuple[str, int], Call] = {}
         self._lock = threading.RLock()
         self._stopped = threading.Event()
@@ -61,7 +62,10 @@ class Proxy:
 
     @contextmanager
     def injected(self, faults: Sequence[CallFault]) -> Iterator[None]:
-        """Raises `UsageError` for an unknown caller or target, and `Inconclusive` if a caller's pod is not found."""
+        """Keeps the faults in effect during the block.
+
+        Raises `UsageError` for an unknown caller or target, and `Inconclusive` if a caller's pod is not found.
+        """
         with self._lock:
             self._refresh(faults)
             for fault in faults:
@@ -83,6 +87,7 @@ class Proxy:
 
     @contextmanager
     def _changed(self, state: list[Any], items: Sequence[Any]) -> Iterator[None]:
+        """Adds ``items`` to the faults or the observers during the block, and tells the agents both times."""
         try:
             with self._lock:
                 state.extend(items)
@@ -103,12 +108,14 @@ class Proxy:
             return sorted(list(self._calls.values())[since:], key=lambda call: call.start)
 
     def sync(self) -> None:
+        """Finds new pods, sends the agents the wanted state, and collects the calls that they have seen."""
         with self._lock:
             self._refresh(self._faults)
             self._agents.start({pod["spec"]["nodeName"] for _, pod in self._wanted_pods()})
             self._send()
 
     def edge(self, dependency: Dependency, test: str, need: Need = "") -> Edge:
+        """Returns an observed dependency as an edge of the dependency map."""
         with self._lock:
             caller = next(map(str, self.application.callers(dependency.caller)), dependency.caller)
             return Edge(
@@ -165,6 +172,7 @@ class Proxy:
         ]
 
     def _wanted_pods(self) -> list[tuple[Component, Object]]:
+        """Returns the pods to intercept: those of each fault's caller, and all while something observes."""
         callers = {fault.dependency.caller for fault in self._faults} | (
             {""} if self._observers else set()
         )
@@ -216,6 +224,7 @@ class Proxy:
         }
 
     def _store(self, node: str, pod: str, caller: str, report: dict[str, Any]) -> None:
+        """Records the calls and open connections in an agent's report. DNS counts only if a fault has hit it."""
         faulted = {str(fault): fault.dependency for fault in self._faults}
         for call in report["calls"]:
             ip, port = call["destination"]

@@ -31,7 +31,10 @@ PROBES = 16.0
 
 @dataclass
 class ProxiedTest:
-    """``test`` runs the test once, and returns its error. ``namespaces`` returns those that it has used so far."""
+    """The `Runner` of a search: runs a test with faults, and collects its calls.
+
+    ``test`` runs the test once, and returns its error. ``namespaces`` returns those that it has used so far.
+    """
 
     cluster: Cluster
     proxy: Proxy
@@ -39,6 +42,7 @@ class ProxiedTest:
     namespaces: Callable[[], list[str]]
     runs: int = 0
     background: set[Dependency] = field(default_factory=set)
+    """The calls that are also made while the test does not run, as by probes."""
     _reported: int = 0
 
     @contextmanager
@@ -73,6 +77,7 @@ class ProxiedTest:
             yield run
 
     def run(self, faults: Faults) -> Run:
+        """Runs the test once with these faults, and returns its result and its calls."""
         proxy = self.proxy
         self.runs = self.runs + 1
         logging.getLogger(__name__).info("run %d: %s", self.runs, describe(faults) or "no fault")
@@ -125,7 +130,10 @@ class ProxiedTest:
             }
 
     def _fails_probes(self, fault: CallFault, since: int) -> bool:
-        """Lets a fault on a background call take effect. A refusal lasts until a probe could have failed."""
+        """Lets a fault on a background call take effect, and returns whether no pod of the caller stays ready.
+
+        A refusal lasts until a probe could have failed.
+        """
         caller = fault.dependency.caller
         if fault.dependency not in self.background:
             return False
@@ -146,6 +154,7 @@ class ProxiedTest:
         return condition()
 
     def _await_quiet(self, since: int) -> None:
+        """Waits until no call is held by a fault and no new one appears, within limits."""
         linger = clock.Deadline(LINGER)
         longest = clock.Deadline(self.proxy.hang_limit + LINGER)
         previous = None

@@ -2,6 +2,10 @@
 
 Each call is refused, answered with an error, and made to hang. It is delayed only if the test survives the hang. Faults
 are combined only where one has made a new call appear.
+
+A fault may outlast its run, for example by opening a circuit breaker. To save runs, the search first assumes that none
+does, and only checks that the usual calls appear again. If they do not, it becomes *careful*: it discards the doubtful
+results, and from then on runs the test without faults after each run.
 """
 
 from __future__ import annotations
@@ -44,6 +48,7 @@ class Run:
 
     @property
     def reason(self) -> str:
+        """Why the run failed, in one line; empty if it passed."""
         if self.error is None:
             if not self.blocked:
                 return ""
@@ -74,10 +79,12 @@ class Run:
         return Counter(dependency for dependency, _ in units)
 
     def hits(self, fault: CallFault) -> list[Call]:
+        """Returns the calls that a fault affected."""
         return [call for call in self.calls if call.fault == str(fault)]
 
     @property
     def had_effect(self) -> bool:
+        """Whether each of its faults affected a call."""
         return all(map(self.hits, self.faults))
 
     @property
@@ -106,8 +113,11 @@ class Runner(Protocol):
 
 @dataclass
 class Search:
-    """``budget`` limits the runs with faults. With ``replay``, only these faults are tried. ``background`` are the
-    calls that are also made without the test."""
+    """Tries faults on the calls of a test, and keeps the run of each in ``results``.
+
+    ``budget`` limits the runs with faults. With ``replay``, only these faults are tried. ``background`` are the calls
+    that are also made without the test.
+    """
 
     runner: Runner
     budget: int
@@ -118,7 +128,7 @@ class Search:
     results: dict[Faults, Run] = field(default_factory=dict)
     unrecovered: list[Run] = field(default_factory=list)
     untried: dict[Faults, str] = field(default_factory=dict)
-    """With the reason."""
+    """The faults that were planned but not tried, each with the reason."""
     incomplete: str = ""
     """Why the search ended early."""
     _usual: set[Dependency] = field(default_factory=set)
@@ -130,9 +140,13 @@ class Search:
     _careful: bool = False
     """A fault has had a lasting effect, so a run without faults follows each run."""
     _effect_lasted: bool = False
+    """Whether that lasting effect was seen again. If it never is, the test itself is unreliable."""
 
     def run(self, first: Run) -> None:
-        """``first`` is a run without faults. Raises `Inconclusive` if the test fails without faults."""
+        """Tries faults until none is left to try.
+
+        ``first`` is a run without faults. Raises `Inconclusive` if the test fails without faults.
+        """
         self._require_pass(first)
         second = self._require_pass(self.runner.run(()))
         self._usual = (first.counts.keys() & second.counts.keys()) - {*self.background}
@@ -242,10 +256,14 @@ class Search:
                     yield (*faults, fault)
 
     def _is_stuck(self, faults: Faults) -> bool:
+        """Whether one of the faults is on a call from whose failure its caller has not recovered before."""
         return any(run.faults[-1].dependency in dependencies(faults) for run in self.unrecovered)
 
     def _try(self, faults: Faults) -> bool:
-        """Returns False if results were discarded, so that the plan has changed."""
+        """Runs the test with the faults and records the result, or records why they are not tried.
+
+        Returns False if results were discarded, so that the plan has changed.
+        """
         reason = self.incomplete or (
             "the caller would not recover" if self._is_stuck(faults) else ""
         )
@@ -257,7 +275,8 @@ class Search:
             self.incomplete = self.untried[faults] = "the budget is used up"
             return True
 
-        suspects, (run, is_trusted) = self._unverified, self._execute(faults)
+        suspects = self._unverified
+        run, is_trusted = self._execute(faults)
         self.results[faults] = run
         if is_trusted and not self._careful:
             return run.failed or self._failures_repeat(suspects)
@@ -268,7 +287,7 @@ class Search:
         return is_trusted
 
     def _execute(self, faults: Faults) -> tuple[Run, bool]:
-        """Also returns whether the callers of earlier faults are calling again."""
+        """Runs the test. Returns the run, and whether the callers of earlier faults are calling again."""
         self.budget -= 1
         run = self.runner.run(faults)
         is_trusted = self._calls_again(run)
@@ -292,7 +311,11 @@ class Search:
         last = [
             run for run in failed if dependencies(run.faults) == dependencies(failed[-1].faults)
         ]
-        if self._careful or len(last) == len(failed) or self._execute(last[0].faults)[0].failed:
+        if self._careful or len(last) == len(failed):
+            return True
+
+        repeated, _ = self._execute(last[0].faults)
+        if repeated.failed:
             return True
 
         self._careful = True

@@ -17,6 +17,7 @@ Replay = Callable[[Faults], str]
 
 
 def rows(findings: Findings) -> list[dict[str, str]]:
+    """Returns a row for each dependency: how it is needed, which faults fail the test, its timeout and its attempts."""
     return [_row(findings, dependency) for dependency in findings.dependencies]
 
 
@@ -28,7 +29,8 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     for run in runs:
         chain = findings.attempts(run)
         if chain:
-            attempts.append(chain[0][1])
+            _, count = chain[0]  # that of the faulty call itself
+            attempts.append(count)
 
     need: str = findings.need(dependency) or "unknown"
     if need == "required" and max(attempts, default=1) > 1:
@@ -69,6 +71,7 @@ def _timeout_cell(findings: Findings, runs: Sequence[Run]) -> str:
 
 
 def _waited(findings: Findings, hang: Run) -> str:
+    """Returns the cell for a timeout that was not measured, with the reason if it is known."""
     if any(call.outcome == "limit" for call in hang.calls):
         return f"not seen in {findings.max_timeout:g} s"
     if not hang.timed_out:

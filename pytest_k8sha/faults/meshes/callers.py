@@ -24,6 +24,7 @@ TIMEOUT = 5
 """Seconds for one request."""
 
 _TRAILER = "<k8sha %{http_code} %{exitcode} %{errormsg} k8sha>"
+"""What curl prints after each response body, so that `parse` can tell the requests apart."""
 _REPLY = re.compile(r"(.*?)<k8sha (\d+) (\d+) (.*?) k8sha>", re.DOTALL)
 _CLOSED = frozenset({52, 55, 56})
 """The exit codes of curl for a connection that the peer accepted, and then closed or reset without a response."""
@@ -62,6 +63,7 @@ class Reply:
 
 
 def parse(output: str) -> list[Reply]:
+    """Returns the reply to each request in the output of curl."""
     return [
         Reply(int(status), " ".join((error or body).split()), int(code))
         for body, status, code, error in _REPLY.findall(output)

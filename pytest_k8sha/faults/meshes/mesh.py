@@ -134,6 +134,7 @@ class ServiceMesh:
     """Whether proxies, by design, ask the control plane when they first use a Service, and fail without it."""
 
     def enrollment(self, cluster: Cluster) -> Enrollment:
+        """Returns the labels and annotations with which pods join the mesh, or stay out of it."""
         return Enrollment()
 
     def is_member(self, pod: Object) -> bool:
@@ -179,6 +180,7 @@ SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("ServiceMesh", Serv
 
 
 def installed(cluster: Cluster) -> list[ServiceMesh]:
+    """Returns the known meshes whose API group the cluster serves."""
     return [
         mesh for mesh in SERVICE_MESHES if f"api:{mesh.api_group}" in cluster.capabilities.known
     ]

@@ -82,7 +82,10 @@ def served_by(replies: Sequence[Reply], servers: Collection[str]) -> bool:
 
 
 class Testbed:
-    """Creates nothing before `running`. ``limit`` is the time in seconds in which the mesh must apply a change."""
+    """Runs the servers and callers of one mesh experiment, and applies the mesh's configuration to them.
+
+    Creates nothing before `running`. ``limit`` is the time in seconds in which the mesh must apply a change.
+    """
 
     __test__ = False  # not a class of tests
 
@@ -118,6 +121,7 @@ class Testbed:
         finally:
             # The objects are in the journal, and the end of the run removes them.
             with suppress(K8shaError):
+                # The objects in other namespaces. The rest is deleted with the namespace.
                 self._delete([key for key in self._applied if key[2] != namespace])
             with suppress(K8shaError):
                 cluster.delete_namespace(namespace, wait=False)

@@ -15,6 +15,8 @@ _KEY = {"alg": "RS256", "kid": "k8sha"}
 
 
 class TokenIssuer:
+    """Signs tokens with a new RSA key, and provides the key set with which a mesh verifies them."""
+
     def __init__(self) -> None:
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
 
@@ -30,7 +32,7 @@ class TokenIssuer:
         return json.dumps({"keys": [key | _KEY]})
 
     def token(self, lifetime: int = 3600) -> str:
-        """With a negative ``lifetime``, in seconds, the token has expired."""
+        """Returns a signed token. With a negative ``lifetime``, in seconds, the token has expired."""
         claims = {"iss": ISSUER, "sub": "caller", "exp": int(clock.epoch()) + lifetime}
         text = ".".join(
             _encode(json.dumps(part).encode()) for part in ({"typ": "JWT", **_KEY}, claims)

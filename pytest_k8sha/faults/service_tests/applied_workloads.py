@@ -22,6 +22,7 @@ def is_workload(obj: Object) -> bool:
 
 
 def is_custom(obj: Object) -> bool:
+    """Whether an object is a custom resource: its group has a dot, apart from a final ``.k8s.io``."""
     return "." in group_of(obj).removesuffix(".k8s.io")
 
 
@@ -58,7 +59,10 @@ _GOAL = conditions.Goal("is ready", _has_started, ready=True)
 
 
 def _state(cluster: Cluster, obj: Object) -> str:
-    """Gives only counts and reasons, because messages and logs may quote a secret."""
+    """Describes why an object is not ready.
+
+    Gives only counts and reasons, because messages and logs may quote a secret.
+    """
     if is_workload(obj):
         with suppress(K8shaError):
             current = cluster.get(obj)

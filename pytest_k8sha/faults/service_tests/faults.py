@@ -54,6 +54,7 @@ class WorkloadFaults:
     traffic: Sequence[Traffic]
 
     def kill(self, workload: Object, container: str) -> str:
+        """Kills a container of one ready pod, or the pod if the cluster allows only that. Returns the pod's name."""
         pod = self._pods(workload)[0]["metadata"]
         action = (
             "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
@@ -68,6 +69,7 @@ class WorkloadFaults:
             return str(pod["name"])
 
     def drain(self, workload: Object, timeout: float) -> str:
+        """Drains the node with most of the workload's pods, if possible not one that `_spared` names. Returns it."""
         pods = self._pods(workload)
         spared = self._spared()
         counts = Counter(pod["spec"]["nodeName"] for pod in pods)
@@ -94,6 +96,7 @@ class WorkloadFaults:
         return node
 
     def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
+        """Stops the node or zone with most of the workload's pods for ``seconds``, and returns its name."""
         domains = {
             node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"]
             for node in self._nodes()
@@ -139,6 +142,7 @@ class WorkloadFaults:
         eventually(restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=START)
 
     def lose_cluster(self, seconds: float) -> None:
+        """Freezes all nodes for ``seconds``. Raises `Inconclusive` if the API server still answers."""
         cluster = self.cluster
         journal = self.cluster.guard.journal
         faults = cluster.provider.faults(cluster.state)
@@ -158,7 +162,8 @@ class WorkloadFaults:
             )
             try:
                 faults.freeze_nodes()
-                fault.end, hold = clock.now(), clock.Deadline(seconds)
+                fault.end = clock.now()
+                hold = clock.Deadline(seconds)
                 with suppress(TransportError):
                     cluster.client.request("GET", "/version", timeout=1.0)
                     raise Inconclusive(
@@ -173,6 +178,7 @@ class WorkloadFaults:
                     journal.gone([entry])
 
     def flood(self, workload: Object, resources: Object, seconds: float) -> float:
+        """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
         image = escape_pods.ensure_image(cluster)
@@ -216,6 +222,7 @@ class WorkloadFaults:
         return pod
 
     def note_end(self) -> None:
+        """Tells the traffic that a fault is about to be undone, so that this does not count as a recovery."""
         for traffic in self.traffic:
             traffic.users.fault_ends.append(clock.now())
 
@@ -245,6 +252,7 @@ class WorkloadFaults:
 
     @contextmanager
     def _running(self, experiment: Experiment, workload: Object) -> Iterator[None]:
+        """Runs an experiment during the block, marks it on the traffic, and then waits until the workload is ready."""
         try:
             with experiment.running():
                 yield
@@ -258,6 +266,7 @@ class WorkloadFaults:
 
     @contextmanager
     def marked(self, name: str) -> Iterator[Fault]:
+        """Marks the block as a fault on the timeline of the running traffic."""
         fault = self._measurement.mark(Fault(name, clock.now()))
         yield fault
         fault.undone = clock.now()

@@ -195,6 +195,7 @@ class ServiceRoute:
         return node_port_service(routing, (entries or [self.entry])[0])
 
     def _follow(self, copy: str, stop: threading.Event) -> None:
+        """Copies each change of the Service's selector or target port to ``copy``, until ``stop`` is set."""
         services = self.cluster.resource("v1", "Service")
         current = self._spec(self.service)
         while not stop.is_set():

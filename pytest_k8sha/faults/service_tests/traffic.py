@@ -87,6 +87,7 @@ class Traffic:
 
             block.end = clock.now()
             clock.pause(PROPAGATION)
+            # The wait is for the recovery from the whole block. The report shows the single faults, if there are any.
             marks = probe.faults
             probe.faults = [block]
             measurement.await_recovery(RECOVERY)
@@ -97,6 +98,7 @@ class Traffic:
         users.conclude(outage, "; ".join(route.problem for route in self.routes if route.problem))
 
     def _target(self, stack: ExitStack) -> Target:
+        """Returns what the probe requests: a URL as it is, or a Service through a route that ``stack`` keeps open."""
         spec = self._spec
         target = self._spec.target
         ca = Path(spec.ca) if spec.ca else None

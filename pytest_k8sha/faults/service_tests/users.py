@@ -26,7 +26,8 @@ class MeasuredUsers:
 
     def conclude(self, outage: Outage, problem: str = "") -> None:
         """Stores the samples after the traffic has ended. Raises `Inconclusive` if they are incomplete."""
-        self._outage, self._problem = outage, problem or _incomplete(outage, self._rate)
+        self._outage = outage
+        self._problem = problem or _incomplete(outage, self._rate)
         self._measured()
 
     def _measured(self) -> Outage:

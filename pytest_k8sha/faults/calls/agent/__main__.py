@@ -28,6 +28,7 @@ _STATE = Path("/run/k8sha/pods")
 
 
 async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> dict[str, Any]:
+    """Handles one request: resolves a host name, or configures the pods and returns their reports."""
     if "resolve" in request:
         try:
             entries = await asyncio.get_running_loop().getaddrinfo(
@@ -53,7 +54,10 @@ async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> 
 
 
 async def _stop(pods: list[Pod]) -> None:
-    """Closes the connections before the last rule is gone. Afterwards, their clients would not notice it."""
+    """Stops intercepting, and removes the rules of all pods.
+
+    Closes the connections before the last rule is gone. Afterwards, their clients would not notice it.
+    """
     for pod in pods:
         with suppress(OSError):
             pod.stop_intercepting()
@@ -68,12 +72,16 @@ async def _stop(pods: list[Pod]) -> None:
 
 
 async def serve(chain: str) -> None:
+    """Answers requests until the input ends or stays silent, and then removes all rules."""
     requests = asyncio.StreamReader(2**26)
     pods = dict[str, Pod]()
     await asyncio.get_running_loop().connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
     )
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    # Each intercepted connection takes two sockets.
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+
     with _STATE.open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         try:
@@ -95,9 +103,11 @@ async def serve(chain: str) -> None:
 
 
 def guard(chain: str) -> None:
+    """Waits for SIGTERM or for the death of `serve`, and then removes the rules that are left."""
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     with _STATE.open("a") as lock:
         while not signal.sigtimedwait([signal.SIGTERM], 0.2):
+            # If the file lists pods and its lock is free, `serve` has died without cleaning up.
             with suppress(BlockingIOError):
                 if _STATE.read_text():
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -109,4 +119,7 @@ def guard(chain: str) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(serve(sys.argv[2])) if sys.argv[1] == "serve" else guard(sys.argv[2])
+    if sys.argv[1] == "serve":
+        asyncio.run(serve(sys.argv[2]))
+    else:
+        guard(sys.argv[2])

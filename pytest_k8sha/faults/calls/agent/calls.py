@@ -12,13 +12,17 @@ _NUMBERS = itertools.count(1)
 
 
 def number() -> int:
+    """Returns a new id for a call or a connection."""
     return next(_NUMBERS)
 
 
 @dataclass
 class Fault:
-    """``addresses`` are pairs of an IP address and a port; 0 is every port. A hang ends once a call has waited for
-    ``limit`` seconds. ``status`` is 200 if the fault names a gRPC status."""
+    """A fault as the agent applies it.
+
+    ``addresses`` are pairs of an IP address and a port; 0 is every port. A hang ends once a call has waited for
+    ``limit`` seconds. ``status`` is 200 if the fault names a gRPC status.
+    """
 
     name: str
     action: str
@@ -29,9 +33,8 @@ class Fault:
     limit: float = 0.0
 
     def matches(self, destination: tuple[str, int]) -> bool:
-        return any(
-            ip == destination[0] and port in {0, destination[1]} for ip, port in self.addresses
-        )
+        to_ip, to_port = destination
+        return any(ip == to_ip and port in {0, to_port} for ip, port in self.addresses)
 
 
 @dataclass
@@ -61,7 +64,7 @@ class Call:
 
 @dataclass
 class Caller:
-    """One pod. ``expired`` names the hangs that have reached their limit."""
+    """The faults and the calls of one pod. ``expired`` names the hangs that have reached their limit."""
 
     faults: list[Fault] = field(default_factory=list)
     calls: list[Call] = field(default_factory=list)

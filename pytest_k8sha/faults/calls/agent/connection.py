@@ -1,4 +1,9 @@
-"""One proxied connection. Until it gets a fault, its bytes pass unchanged."""
+"""One proxied connection. Until it gets a fault, its bytes pass unchanged.
+
+Three tasks run for it. `_read_client` notes each call and queues the client's data, `_write_server` forwards the queue
+once the fault allows it, and `_read_server` notes how the calls end and forwards the responses. The client is read
+apart from the forwarding so that the proxy sees it give up while its data is held.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +24,26 @@ Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 _CHUNK = 256 * 1024
 _QUEUED = 64
+"""The number of queued chunks above which the proxy stops reading from the client."""
 _STREAMED = -1
 """Stands for data that belongs to no waiting call, such as a message of a subscription."""
 _REQUEST = re.compile(rb"[A-Z]{3,16} \S+ HTTP/1\.[01]\r\n")
 _INTERIM_RESPONSE = rb"HTTP/1\.1 1(?!01)\d\d[^\r]*\r\n(?:[^\r]+\r\n)*\r\n"
 _RESPONSE = re.compile(rb"(?:%b)*HTTP/1\.[01] (101|[2-9]\d\d)" % _INTERIM_RESPONSE)
+"""Finds the final status of an HTTP/1 response, after any interim one such as ``100 Continue``."""
 _HOST = re.compile(rb"(?i)\r\nhost: *([a-z0-9.-]+)")
 _SERVER_NAME = re.compile(rb"(?s)\0\0\0(.)\0(.)\0\0(.)([a-zA-Z0-9.-]+)")
+"""Finds the server name (SNI) in a TLS ClientHello. The groups are three lengths, and then the name."""
 _ERROR = b"HTTP/1.1 %d Injected Fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
 
 class Connection:
+    """Relays one connection between a client in the pod and its server, and applies the pod's faults to it."""
+
     def __init__(self, caller: Caller, destination: tuple[str, int], client: Stream) -> None:
-        self._caller, self._destination, (self._reader, self._writer) = caller, destination, client
+        self._caller = caller
+        self._destination = destination
+        self._reader, self._writer = client
         self._id = number()
         self._protocol = ""
         self._host = ""
@@ -43,11 +55,14 @@ class Connection:
         self._streams = Streams()
         self._has_calls = False
         self._abandoned = False
+        """Whether the client has left during a hang."""
         self._answered = False
+        """Whether the proxy has sent an HTTP/1 error itself, after which no new data is relayed."""
         self._server_closed = False
         self._server_spoke = asyncio.Event()
 
     async def run(self, connect: Callable[[], Awaitable[Stream]]) -> None:
+        """Connects to the server with ``connect``, and relays until both sides have closed or one has failed."""
         tasks = [asyncio.create_task(self._read_client())]
         server = None
         try:
@@ -215,7 +230,7 @@ class Connection:
 
     async def _read_server(self, server: asyncio.StreamReader) -> None:
         while data := await server.read(_CHUNK):
-            # It may speak first.
+            # An HTTP/2 server may send its SETTINGS before the client has sent anything.
             if self._protocol == "http2" or (not self._protocol and http2.is_settings(data)):
                 await self._read_server_frames(server, data)
                 break
@@ -239,7 +254,7 @@ class Connection:
             self._finish(0, "answered")
         elif response := _RESPONSE.match(data):
             self._finish(0, statuses.http_outcome(int(response[1])))
-            if response[1] == b"101":
+            if response[1] == b"101":  # Switching Protocols, as for a WebSocket
                 self._protocol = "tcp"
 
     async def _read_server_frames(self, server: asyncio.StreamReader, start: bytes) -> None:
@@ -280,6 +295,7 @@ def _identify(data: bytes) -> tuple[str, str]:
         return "http2", ""
     if _REQUEST.match(data):
         return "http", host[1].decode().lower() if (host := _HOST.search(data)) else ""
+    # A TLS handshake record starts with these bytes.
     if not data.startswith(b"\x16\x03"):
         return "tcp", ""
 

@@ -110,6 +110,7 @@ class Frame:
 
 
 def is_settings(data: bytes) -> bool:
+    """Whether data starts with a SETTINGS frame: type 4, no flags, stream 0, and 6 bytes for each setting."""
     return bool(re.match(rb"(?s)\0\0.\x04\0{5}", data)) and data[2] % 6 == 0
 
 

@@ -21,7 +21,9 @@ MARK = 0x6B38
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNET = 0x40000000
 _PIDFD_GETFD = 438
+"""The number of the system call pidfd_getfd."""
 _ORIGINAL_DST = 80
+"""The socket option SO_ORIGINAL_DST."""
 _ESTABLISHED = "01"
 _LISTEN = "0A"
 _TABLES = ("nat", "filter")
@@ -30,6 +32,8 @@ Address = tuple[str, int]
 
 
 class OpenConnection(NamedTuple):
+    """A TCP connection of the pod: its local ``port``, its peer, and the inode of its socket."""
+
     port: int
     destination: Address
     inode: str
@@ -47,13 +51,17 @@ def _processes() -> Iterator[tuple[Path, str, int]]:
         with suppress(OSError):
             yield (
                 folder,
+                # The systemd cgroup driver writes a pod's UID with underscores.
                 (folder / "cgroup").read_text().replace("_", "-"),
                 (folder / "ns/net").stat().st_ino,
             )
 
 
 class Network:
-    """Raises `LookupError` if the pod with this UID has no process outside the node's network."""
+    """The network namespace of one pod, as seen from its node.
+
+    Raises `LookupError` if the pod with this UID has no process outside the node's network.
+    """
 
     def __init__(self, uid: str, chain: str) -> None:
         node = Path("/proc/1/ns/net").stat().st_ino
@@ -65,6 +73,7 @@ class Network:
         if not processes:
             raise LookupError(uid)
 
+        # The lowest process id is taken for the pod's sandbox, which lives as long as the pod.
         sandbox, self._inode = min(processes, key=lambda process: int(process[0].name))
         self._namespace = os.open(sandbox / "ns/net", os.O_RDONLY)
         self._chain = chain
@@ -81,6 +90,7 @@ class Network:
                 _checked(_LIBC.setns(original.fileno(), _CLONE_NEWNET))
 
     def socket(self, version: int) -> socket.socket:
+        """Returns a non-blocking TCP socket in the pod's namespace, which the rules do not redirect."""
         with self.entered():
             created = socket.socket(socket.AF_INET if version == 4 else socket.AF_INET6)
         created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
@@ -131,39 +141,43 @@ class Network:
         with self.entered():
             tables = [path.read_text() for path in Path("/proc/thread-self/net").glob("tcp*")]
 
-        rows = [line.split() for table in tables for line in table.splitlines()[1:]]
-        listening = {_address(row[1])[1] for row in rows if row[3] == _LISTEN}
-        established = [
-            (_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED
-        ]
-        return [
-            OpenConnection(local[1], remote, inode)
-            for local, remote, inode in established
-            if local[1] not in listening
-            and remote[0] != local[0]
-            and not ipaddress.ip_address(remote[0]).is_loopback
-        ]
+        listening = set()
+        established = []
+        for table in tables:
+            for line in table.splitlines()[1:]:  # after the header
+                columns = line.split()
+                local, remote, state = columns[1:4]
+                if state == _LISTEN:
+                    _, port = _address(local)
+                    listening.add(port)
+                elif state == _ESTABLISHED:
+                    inode = columns[9]
+                    established.append((_address(local), _address(remote), inode))
+
+        connections = []
+        for (local_ip, local_port), (remote_ip, remote_port), inode in established:
+            if local_port in listening:
+                continue  # a client has opened it
+            if remote_ip != local_ip and not ipaddress.ip_address(remote_ip).is_loopback:
+                connections.append(OpenConnection(local_port, (remote_ip, remote_port), inode))
+        return connections
 
     def shut_down(self, connections: list[OpenConnection]) -> None:
-        """To its client, each connection looks like an idle one that the server has closed."""
+        """Ends connections of the pod. To its client, each looks like an idle one that the server has closed."""
         names = {f"socket:[{connection.inode}]" for connection in connections}
-        if names:
-            for folder in self._members():
-                for link in folder.glob("fd/*"):
-                    with suppress(FileNotFoundError, ProcessLookupError):
-                        name = str(link.readlink())
-                        if name in names:
-                            with os.fdopen(os.pidfd_open(int(folder.name)), "rb") as process:
-                                copy = _checked(
-                                    _LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0)
-                                )
+        if not names:
+            return
 
-                            # already closed.
-                            with socket.socket(fileno=copy) as connection, suppress(OSError):
-                                connection.shutdown(socket.SHUT_RDWR)
-                            names.remove(name)
+        for folder in self._members():
+            for link in folder.glob("fd/*"):
+                with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+                    name = str(link.readlink())
+                    if name in names:
+                        _shut_down_socket(int(folder.name), int(link.name))
+                        names.remove(name)
 
     def _members(self) -> list[Path]:
+        """Returns the /proc folder of each other process in this network namespace."""
         return [
             folder
             for folder, _, inode in _processes()
@@ -180,12 +194,23 @@ def _address(text: str) -> Address:
     return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
 
 
+def _shut_down_socket(pid: int, descriptor: int) -> None:
+    """Shuts down a socket of another process, through a duplicate of its file descriptor."""
+    with os.fdopen(os.pidfd_open(pid), "rb") as process:
+        copy = _checked(_LIBC.syscall(_PIDFD_GETFD, process.fileno(), descriptor, 0))
+
+    # The connection may already be closed.
+    with socket.socket(fileno=copy) as connection, suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
+
+
 def original_destination(connection: socket.socket) -> Address:
     """Returns the address to which a redirected client wanted to connect."""
     is_v4 = connection.family == socket.AF_INET
-    raw = connection.getsockopt(
-        socket.IPPROTO_IP if is_v4 else socket.IPPROTO_IPV6, _ORIGINAL_DST, 28
-    )
-    return str(ipaddress.ip_address(raw[4:8] if is_v4 else raw[8:24])), int.from_bytes(
-        raw[2:4], "big"
-    )
+    level = socket.IPPROTO_IP if is_v4 else socket.IPPROTO_IPV6
+
+    # The option's value is a struct sockaddr_in or sockaddr_in6.
+    raw = connection.getsockopt(level, _ORIGINAL_DST, 28)
+    ip = ipaddress.ip_address(raw[4:8] if is_v4 else raw[8:24])
+    port = int.from_bytes(raw[2:4], "big")
+    return str(ip), port

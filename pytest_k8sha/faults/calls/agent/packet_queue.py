@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from pytest_k8sha.faults.calls.agent.calls import Call, Caller
 
+# From linux/netlink.h and linux/netfilter/nfnetlink_queue.h.
 _NETFILTER = 12
 _PACKET = 0x300
 _VERDICT = 0x301
@@ -31,12 +32,14 @@ class PacketQueue:
         self._socket = socket.socket(
             socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, _NETFILTER
         )
+        # Binds the queue, and asks for the first 128 bytes of each packet, which hold its headers.
         self._send(_CONFIG, 1, struct.pack("!BxH", _BIND, 0))
         self._send(_CONFIG, 2, struct.pack("!IBxxx", 128, _COPY_PACKET))
         self._held: set[asyncio.Task[None]] = set()
         asyncio.get_running_loop().add_reader(self._socket, self._receive)
 
     def _send(self, kind: int, attribute: int, value: bytes) -> None:
+        """Sends a netlink message for this queue, with one attribute."""
         body = (
             struct.pack("!BBH", 0, 0, self._number)
             + struct.pack("=HH", 4 + len(value), attribute)
@@ -46,11 +49,13 @@ class PacketQueue:
 
     def _receive(self) -> None:
         with suppress(OSError):  # a full buffer drops packets, which TCP sends again
-            message, attributes, offset = self._socket.recv(65536), {}, 20
+            message = self._socket.recv(65536)
+            attributes = {}
+            offset = 20  # after the netlink and netfilter headers
             while struct.unpack_from("=H", message, 4)[0] == _PACKET and offset < len(message):
                 length, kind = struct.unpack_from("=HH", message, offset)
                 attributes[kind] = message[offset + 4 : offset + length]
-                offset += (length + 3) & ~3
+                offset += (length + 3) & ~3  # attributes are aligned to 4 bytes
 
             if attributes:
                 task = asyncio.create_task(
@@ -60,19 +65,22 @@ class PacketQueue:
                 task.add_done_callback(self._held.discard)
 
     async def _release(self, packet_id: bytes, packet: bytes) -> None:
-        is_v4 = packet[0] >> 4 == 4
-        tcp = packet[(packet[0] & 15) * 4 if is_v4 else 40 :]
-        destination = (
-            str(ipaddress.ip_address(packet[16:20] if is_v4 else packet[24:40])),
-            tcp[2] << 8 | tcp[3],
-        )
-        size = (
-            int.from_bytes(packet[2:4], "big") - (packet[0] & 15) * 4
-            if is_v4
-            else packet[4] << 8 | packet[5]
-        )
-        # acknowledgements pass.
-        if size > (tcp[12] >> 4) * 4 and self._caller.fault_on(destination):
+        """Lets a packet pass, once the fault on its destination allows that. ``packet`` starts with its IP header."""
+        if packet[0] >> 4 == 4:
+            header_size = (packet[0] & 15) * 4
+            segment_size = int.from_bytes(packet[2:4], "big") - header_size
+            ip = packet[16:20]
+        else:
+            header_size = 40
+            segment_size = int.from_bytes(packet[4:6], "big")
+            ip = packet[24:40]
+
+        tcp = packet[header_size:]
+        destination = (str(ipaddress.ip_address(ip)), int.from_bytes(tcp[2:4], "big"))
+        tcp_header_size = (tcp[12] >> 4) * 4
+
+        # A segment without data, such as an acknowledgement, passes at once.
+        if segment_size > tcp_header_size and self._caller.fault_on(destination):
             call = self._caller.add(Call(destination))
             await self._caller.hold(destination, {0: call}, time.time())
             call.finish("answered")

@@ -22,6 +22,12 @@ _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
 
 
 class Pod:
+    """The proxy of one pod.
+
+    iptables rules redirect new connections to it, or refuse them. A connection that is already open cannot be
+    redirected, so its packets are held in a `PacketQueue`, or it is closed so that its client connects again.
+    """
+
     def __init__(self, network: Network) -> None:
         self.network = network
         self._caller = Caller()
@@ -36,8 +42,11 @@ class Pod:
         self._closed: list[OpenConnection] = []
 
     async def configure(self, settings: dict[str, Any]) -> None:
-        """``settings`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
-        ``close`` those that are not proxied."""
+        """Makes the pod's rules match the wanted state.
+
+        ``settings`` has the IP ``versions``, the ``faults``, whether to proxy ``all`` connections, and whether to
+        ``close`` those that are not proxied.
+        """
         if settings == self._settings:
             return
 
@@ -73,6 +82,7 @@ class Pod:
         self._caller.faults = []
 
     def _direct(self) -> list[OpenConnection]:
+        """Returns the open connections that do not go through the proxy."""
         return [c for c in self.network.open_connections() if c.port not in self._proxied]
 
     def _set_rules(
@@ -112,6 +122,7 @@ class Pod:
             self._refusals[version] = refusals
 
     def _count_refusals(self) -> None:
+        """Records a refused call for each packet that a REJECT rule has matched since the last count."""
         for version, rules in self._refusals.items():
             counts = self.network.packet_counts(version) if rules else []
             for index, (fault, address, reported) in enumerate(rules):
@@ -159,6 +170,7 @@ def _version(ip: str) -> int:
 
 
 def _to(address: Address) -> str:
+    """Returns the iptables options that match a destination. The port 0 matches every port."""
     return f"-d {ipaddress.ip_address(address[0])}" + (
         f" --dport {address[1]:d}" if address[1] else ""
     )

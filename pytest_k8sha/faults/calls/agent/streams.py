@@ -35,7 +35,7 @@ class Streams:
     def open(self, request: DecodedFrame) -> bool:
         """Returns whether this frame of the client starts a request, and if so, notes its protocol."""
         frame = request.frame
-        # trailers reuse a stream id.
+        # Trailers are HEADERS frames too, on a stream that is already open.
         if frame.type != http2.HEADERS or frame.stream <= self._last_received:
             return False
 
@@ -101,7 +101,7 @@ class Streams:
         reply = b""
         if frame.type == http2.DATA and frame.length:
             reply += http2.window_update(0, frame.length)
-            # lets the client send the rest of the body.
+            # Credit for the stream itself lets the client send the rest of the body.
             if stream in self._rejected and not frame.ends_stream:
                 reply += http2.window_update(stream, frame.length)
 
