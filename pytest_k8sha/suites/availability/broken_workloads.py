@@ -98,7 +98,11 @@ def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
 
 
 def _redacted(failure: Failure | None) -> Failure | None:
-    """The kubelet and admission may quote a command or a variable. The scheduler names only resources and taints."""
+    """Returns the failure with a redacted message.
+
+    The kubelet and admission may quote a command or a variable. The scheduler names only resources
+    and taints.
+    """
     if failure is None or failure.reason == "Unschedulable":
         return failure
     return replace(failure, message=redact_text(failure.message))
@@ -143,6 +147,10 @@ def _crash_loop_failure(pod: Object) -> Failure | None:
 
 
 def _stuck_failure(pod: Object) -> Failure | None:
+    """Returns why an unready pod is stuck, or None if it may still be starting.
+
+    A missing image or configuration counts at once. Any other reason counts after `YOUNG` seconds.
+    """
     failure = _redacted(next(failures.of_pods([pod], [], []), None))
     ready = condition(pod, "Ready")
     if failure and failure.reason in _CANNOT_START:

@@ -119,6 +119,7 @@ def _container_with(folder: str, mounts: Mapping[str, Mapping[str, str]]) -> str
 
 
 def _describe_volume(folder: str, mounts: Mapping[str, str], types: Mapping[str, str]) -> str:
+    """Describes the volume that holds a folder, such as ``emptyDir cache``."""
     paths = [path for path in mounts if _is_below(folder, path)]
     if not paths:
         return "the container's own files"
@@ -289,6 +290,7 @@ def _write_marker(
 def _judge_marker(
     cluster: Cluster, judge: Judge, target: PodTarget, location: DataFolder, new: str, marker: str
 ) -> None:
+    """Checks that the replacement pod, ``new``, can read the marker."""
     try:
         content = location.run(cluster, new, READ, marker)
     except (Inconclusive, RequestError) as error:

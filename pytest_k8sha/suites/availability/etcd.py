@@ -20,7 +20,7 @@ MIN_VOTERS = 3
 
 @dataclass
 class Look:
-    """The response of one member, or the reason why it did not respond."""
+    """The response of one member, or the reason why it did not respond. ``place`` is the member's number."""
 
     place: int
     url: str

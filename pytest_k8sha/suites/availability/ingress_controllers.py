@@ -142,11 +142,8 @@ def served_ingresses(
             continue
 
         try:
-            reachable.append(
-                ServedIngress(
-                    ingress, service, _request_target(cluster, inventory, ingress, service)
-                )
-            )
+            target = _request_target(cluster, inventory, ingress, service)
+            reachable.append(ServedIngress(ingress, service, target))
         except Inconclusive as error:
             judge.inconclusive(ingress, error.problem)
     return reachable
@@ -173,8 +170,9 @@ def _request_target(
         raise Inconclusive(f"{subject(service)} cannot be reached from this machine")
 
     path = annotations_of(ingress).get(PATH, path)
+    target_host, target_port = address
     return Target(
-        f"{scheme}://{address[0]}:{address[1]}{path}",
+        f"{scheme}://{target_host}:{target_port}{path}",
         headers={"Host": host} if host else {},
         verify=False,
     )

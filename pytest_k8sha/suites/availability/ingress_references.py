@@ -56,7 +56,10 @@ def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
 
 
 def results(cluster: Cluster, namespaces: Collection[str]) -> Iterator[Finding]:
-    """Raises `NotEvaluated` if there is no Ingress, route or Gateway."""
+    """Yields the findings for the references of all routes and Ingresses.
+
+    Raises `NotEvaluated` if there is no Ingress, route or Gateway.
+    """
     workloads = inventory.read(cluster, namespaces)
     of_routes = list(route_apis.references(cluster, namespaces))
     yield from of_routes

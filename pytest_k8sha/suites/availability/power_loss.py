@@ -132,7 +132,8 @@ class PowerLosses:
         sharing = self._checks_sharing(cluster, inventory, zones.choose(inventory).nodes)
         rescheduling = None
         if sharing:
-            # requests need no canary; the other checks report the error when they run.
+            # If the canary cannot be placed, this check still runs, because it needs none. The other
+            # checks then inject their own fault, and report the error.
             with suppress(K8shaError):
                 judges = dict(sharing.values())
                 rescheduling = Rescheduling(
@@ -163,7 +164,7 @@ class PowerLosses:
     def _checks_sharing(
         self, cluster: Cluster, inventory: Inventory, nodes: Collection[str]
     ) -> dict[str, tuple[Place, Judge]]:
-        """Returns the pending checks that would stop exactly these nodes."""
+        """Returns the pending checks that would stop exactly these nodes, each with its domain and a new judge."""
         sharing = {}
         for check_id in CHOOSERS:
             with suppress(Inconclusive):

@@ -91,6 +91,7 @@ def judge_classes(
 def _judge_class(
     cluster: Cluster, judge: Judge, namespace: str, image: str, threshold: TrialThreshold, name: str
 ) -> None:
+    """Checks that a claim of one StorageClass is bound in time, and that its data outlives a pod."""
     subject = ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1")
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     spec = {
@@ -110,9 +111,9 @@ def _judge_class(
             messages = dict.fromkeys(event.get("message", "") for event in events)
             observation = f"{observation}: {'; '.join(messages)[:400]}"
 
-        name = f"{subject} binds a claim"
+        measure = f"{subject} binds a claim"
         duration = MeasuredDuration.until(
-            bound, subject, "a claim is made", "bound", threshold.within, name
+            bound, subject, "a claim is made", "bound", threshold.within, measure
         )
         duration.judge(judge, seen=observation, rule=rule)
         if bound.hi is not None:
@@ -150,6 +151,7 @@ def _judge_content(
         ]
     }
     successor["spec"]["affinity"] = {"nodeAffinity": preference}
+    # The list is changed in place, because the caller deletes the pods in it.
     pods[:] = [escape_pods.create(cluster.client, successor)]
     (second,) = escape_pods.await_ready(cluster, pods)
     content = escape_pods.read(cluster.client, second, f"{PLACE}/{file_name}")

@@ -95,6 +95,7 @@ def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Findin
         nodes = cluster.snapshot.list("v1", "Node")
     except ApiError as error:
         nodes = []
+        # The nodes matter only for a fail-closed webhook that must admit them.
         if any(
             hook.fails and hook.catches("", "nodes", verb)
             for hook in selected

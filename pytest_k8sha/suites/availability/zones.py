@@ -67,6 +67,7 @@ def lose(
         before = recorder.last
         with experiment.judged(judge):
             traffic.mark(f"{_describe(failure_domain)} is lost", experiment.report.injected)
+            # The requests are ended from a thread, because `observe` may wait longer for the pods.
             waiter = threading.Thread(
                 target=_halt_after_recovery, args=(traffic, threshold), name="users", daemon=True
             )

@@ -47,16 +47,19 @@ class Addressing:
 
     @property
     def purposes(self) -> set[Purpose]:
+        """The purposes, such as pods or services, for which a valid range is known."""
         return {entry.purpose for entry in self.ranges if entry.networks}
 
     @property
     def invalid(self) -> list[str]:
+        """A message for each entry that is not an address range."""
         return [
             f"the {entry} is not an address range" for entry in self.ranges if not entry.networks
         ]
 
 
 def _read_addressing(plan: Plan, cluster: Cluster) -> Addressing:
+    """Reads the ranges of a cluster, together with those that the federation plan declares for it."""
     declared = (
         plan.ranges[cluster.name].model_dump(by_alias=True) if cluster.name in plan.ranges else {}
     )
@@ -125,6 +128,7 @@ def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan
 def _judge_pair(
     judge: Judge, clusters: Mapping[str, Addressing], first: str, second: str, plan: Plan
 ) -> None:
+    """Checks the routed ranges of two clusters. Skips the pair if no network is known to connect them."""
     pair = ObjectRef.for_name(f"clusters {first} and {second}")
 
     networks = set()
@@ -196,7 +200,7 @@ def check_cluster_ranges(fleet_overview: Overview, federation_plan: Plan, judge:
 
 
 def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
-    """Also records the table ``ranges``."""
+    """Checks that the ranges within each cluster do not overlap. Also records the table ``ranges``."""
     rows = [
         {"cluster": name, "purpose": entry.purpose, "range": entry.value, "source": entry.source}
         for name, addressing in clusters.items()
@@ -278,6 +282,7 @@ class _Sockets:
 
 
 def _judge_load_balancer(judge: Judge, cluster: str, service: Object, sockets: _Sockets) -> None:
+    """Checks that a load balancer has the address that it requests, and shares no address and port."""
     spec = service["spec"]
     ingress = value_at(service, "status.loadBalancer.ingress")
     if spec.get("type") != "LoadBalancer" or not ingress:

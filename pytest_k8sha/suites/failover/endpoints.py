@@ -51,6 +51,8 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class EndpointReplies:
+    """The replies of one endpoint; None if no request could be sent to it."""
+
     endpoint: Endpoint
     replies: Replies | None = None
 
@@ -102,6 +104,7 @@ def _api_server_endpoint(title: str, cluster: Cluster) -> Endpoint:
     ).describe()
     request["ca"] = ca_file or ""
     if cluster_entry.get("tls-server-name"):
+        # Connect to the server's address, but verify the certificate for the other name.
         request |= {"addresses": [request["host"]], "host": cluster_entry["tls-server-name"]}
 
     return Endpoint(title, WITHIN, request)

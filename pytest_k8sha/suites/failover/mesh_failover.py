@@ -1,4 +1,4 @@
-"""The trial in which a service loses its pods in one cluster, and the mesh must send its requests to another."""
+"""Checks that a mesh sends requests to another cluster when a service loses its local pods."""
 
 from __future__ import annotations
 
@@ -74,10 +74,8 @@ def failover_trials(peers: Sequence[Cluster], testbed: Testbed, judge: Judge) ->
 
     for number, peer in enumerate(peers):
         service = replace(testbed.service, namespace=f"{testbed.service.namespace}-{number}")
-        local, remote = (
-            Testbed(testbed.mesh, s, testbed.limit)
-            for s in (service, replace(service, cluster=peer))
-        )
+        local = Testbed(testbed.mesh, service, testbed.limit)
+        remote = Testbed(testbed.mesh, replace(service, cluster=peer), testbed.limit)
         try:
             _require(peer, f"api:{testbed.mesh.api_group}")
             _require(peer, "nodes:real")
@@ -99,6 +97,7 @@ def _require(peer: Cluster, requirement: str) -> None:
 
 
 def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:
+    """Deletes the local server and starts it again, and checks that requests move to the remote one and back."""
     failover = local.mesh.fail_over(local.service, remote.service)
     subject = _subject(local, remote)
     caller = local.caller(host=failover.host)
@@ -139,6 +138,8 @@ def judge_move(
 ) -> bool:
     """Measures the time from a change until one server serves all requests. Returns whether it does."""
     judge = about(judge, None)
+    # The move happened after the last batch that was not all served there was sent (`earliest`),
+    # and before the next batch was answered (`latest`; 0 until then).
     earliest = change.lo
     latest = 0.0
 

@@ -93,6 +93,7 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
 def _combine_answers(
     service: ServicePlan, host: str, resolver: str, v4: Result, v6: Result
 ) -> ResolvedName:
+    """Merges a resolver's answers for the A and the AAAA record."""
     found: list[str] = []
     for result in (v4, v6):
         if result.raw:
@@ -122,6 +123,7 @@ def _resolve_locally(service: ServicePlan, host: str) -> ResolvedName:
     try:
         return ResolvedName(service, host, HERE, _resolve(host))
     except socket.gaierror as error:
+        # Only these errors mean that the name has no address. Not every platform has EAI_NODATA.
         silent = error.errno not in {
             socket.EAI_NONAME,
             getattr(socket, "EAI_NODATA", socket.EAI_NONAME),
@@ -208,6 +210,7 @@ def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge)
 
 
 def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedName]) -> None:
+    """Checks that each name resolves, and only to addresses of the clusters that may serve it."""
     dns_names = [resolved for resolved in leads if resolved.asked]
     if not dns_names:
         raise NotEvaluated(

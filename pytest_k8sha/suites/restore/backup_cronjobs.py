@@ -171,6 +171,7 @@ def report(
 
     success = _last_success(status, finished)
     due = status.get("lastScheduleTime") or ""
+    # A run was scheduled after the last success and is not active, so it did not succeed.
     if due > success and not status.get("active"):
         judge.failed(
             subject,

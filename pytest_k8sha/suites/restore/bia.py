@@ -1,4 +1,7 @@
-"""Checks the objectives of a BIA file against each other, against the recovery strategy, and against measurements."""
+"""Checks the objectives of a business impact analysis (BIA) file.
+
+They are compared with each other, with the recovery strategy, and with measured recoveries.
+"""
 
 from __future__ import annotations
 
@@ -164,6 +167,7 @@ def feasible(judge: Judge, bia: Bia) -> None:
 def _judge_scenarios(
     judge: Judge, service: impact.Service, scenarios: Sequence[impact.Scenario]
 ) -> None:
+    """Checks that the estimated recovery time of each scenario meets the service's RTO."""
     for scenario in scenarios:
         subject = ObjectRef.for_name(f"{service.name}: {scenario.scenario}")
         observation = f"the recovery takes an estimated {scenario.estimated_rto:g} s, and the RTO is {service.rto:g} s"

@@ -180,6 +180,7 @@ class _DumpRestore:
     _started: float = 0.0
 
     def run(self, declared: Sequence[NamedDatabase]) -> None:
+        """Tests the dump, and records every outcome, including errors, in `judge`."""
         try:
             self._restore_and_compare(declared)
         except NotEvaluated as error:
@@ -200,6 +201,7 @@ class _DumpRestore:
             self._check_age()
 
     def row(self) -> dict[str, object]:
+        """Returns this application's row for the table of stored dumps."""
         assert self.dump  # noqa: S101 - the caller has checked it
         age = max(0.0, self.now - (self.began or self.written))
         restore_time = f"{sum(self.steps.values()):.1f} s" if "load" in self.steps else ""
@@ -257,6 +259,7 @@ class _DumpRestore:
                 _subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}"
             )
 
+        # If the start of the dump is unknown, assume that it took as long as the plan allows.
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
@@ -273,7 +276,7 @@ class _DumpRestore:
         return database
 
     def _restore(self, pod: ScratchPod, cronjob: Object) -> int:
-        """Returns the number of harmless errors."""
+        """Copies, unpacks and loads the newest dump. Returns the number of harmless errors."""
         self._fetch(pod, cronjob)
         self._end_step("copy")
         timestamp = pod.inspect().get("taken", "")  # the job may have copied an old file
@@ -350,9 +353,12 @@ class _DumpRestore:
         self.steps[step] = clock.now() - self._started - sum(self.steps.values())
 
     def _check_age(self) -> None:
-        """A recovery loses what was written after the dump began."""
-        created = Interval(self.began or self.written, (self.began or self.written) + 1)
-        now = Interval(self.now, self.now + 1 + job_runs.CLOCK_SKEW * (created.lo > self.now))
+        """Checks the dump's age from when it began, because a recovery loses what was written after that."""
+        start = self.began or self.written
+        created = Interval(start, start + 1)
+        # A dump that seems to be from the future may be explained by clock skew.
+        skew = job_runs.CLOCK_SKEW if start > self.now else 0.0
+        now = Interval(self.now, self.now + 1 + skew)
         remedy = "find out why the job stores no new dump, run it more often, or relax the RPO"
         subject = _subject(self.plan, ": age")
         check_age(

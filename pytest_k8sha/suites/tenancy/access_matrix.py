@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 
+# The verbs that write, and can therefore be sent as dry runs.
 DRY = ("create", "update", "patch", "delete", "deletecollection")
 
 PLATFORM = (
@@ -69,7 +70,11 @@ _review_check = partial(
 
 
 def anonymous(cluster: Cluster) -> Persona:
-    """Any user of a tenant can omit the credentials, and then has the permissions of the anonymous user."""
+    """Returns the anonymous user.
+
+    Any user of a tenant can omit the credentials, and then has the permissions of the anonymous
+    user.
+    """
     persona = Persona(cluster, "anonymous user", user=ANONYMOUS)
     persona.groups = (UNAUTHENTICATED,)
     return persona
@@ -301,14 +306,17 @@ def _review_and_judge(
 
 
 def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
+    """Reports the permissions that a persona has in these namespaces, with one finding for each grant."""
     judge = about_persona(judge, persona_scan.persona, spaces)
     subject = f"{persona_scan.persona} {format_namespaces(spaces)}"
     name = f"{persona_scan.persona} {scope_of(spaces)}"
     allowed = persona_scan.reasons(lambda pair: pair.tolerable)
     for reason, pairs in list(allowed.items()):
-        if all(
+        only_writes_namespaces = all(
             pair.what == "namespaces" and pair.verb in {"create", "patch"} for pair in pairs
-        ) and (webhook := confining_webhook(cluster, reason)):
+        )
+        webhook = confining_webhook(cluster, reason) if only_writes_namespaces else None
+        if webhook:
             confined = (
                 f"webhook {webhook} confines it to the user's own tenant, which TEN-NSP-001 tests"
             )
@@ -388,9 +396,12 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
         t.namespace: t.cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", t.namespace)
         for t in tenants
     }
-    answers = parallel_map(
-        lambda q: _review_and_send(q[0], q[2], canaries[q[1]]), questions, workers=THREADS
-    )
+
+    def ask(question: tuple[Persona, str, str]) -> tuple[str, str, str]:
+        persona, namespace, verb = question
+        return _review_and_send(persona, verb, canaries[namespace])
+
+    answers = parallel_map(ask, questions, workers=THREADS)
     allowed_count = 0
     for (persona, namespace, verb), (reviewed, reason, outcome) in zip(
         questions, answers, strict=True

@@ -160,6 +160,7 @@ def _judge_cluster_bindings(judge: Judge, cluster: Cluster, fixes: BindingFixes)
 
 
 def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
+    """Returns the subjects of the RoleBindings in the tenant's namespaces, such as ``Group developers``."""
     return grouped(
         (subject, ObjectRef("RoleBinding", name_of(binding), namespace, RBAC))
         for namespace in tenant.namespaces

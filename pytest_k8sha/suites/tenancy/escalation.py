@@ -45,6 +45,7 @@ _check = partial(
 
 
 def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
+    """Yields each persona of each tenant, with that tenant."""
     return ((tenant, persona) for tenant in tenants for persona in tenant.personas.values())
 
 

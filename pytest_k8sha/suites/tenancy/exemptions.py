@@ -37,7 +37,10 @@ MAX_LABEL_CHANGES = 8
 
 @dataclass
 class SelectorExemptions:
-    """Label changes that exempt an object, and those that exempt a namespace, from some policy or webhook."""
+    """The label changes that exempt an object, and those that exempt a namespace, from a policy or webhook.
+
+    ``by`` names those policies and webhooks. ``annotations`` exempt an object from a policy engine.
+    """
 
     objects: list[Labels] = field(default_factory=list)
     namespaces: list[Labels] = field(default_factory=list)
@@ -109,8 +112,12 @@ def exempting_changes(selector: Mapping[str, Any], labels: Mapping[str, str]) ->
     for expression in selector.get("matchExpressions") or []:
         key = expression["key"]
         operator = expression["operator"]
-        new = {"DoesNotExist": "yes", "Exists": None, "In": changed}
-        changes.append({key: expression["values"][0] if operator == "NotIn" else new[operator]})
+        # The value of the label for which the expression is false.
+        if operator == "NotIn":
+            value = expression["values"][0]
+        else:
+            value = {"DoesNotExist": "yes", "Exists": None, "In": changed}[operator]
+        changes.append({key: value})
     return changes
 
 
@@ -225,6 +232,7 @@ def _changes_to_try(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> 
 def _judge_objects(
     judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: SelectorExemptions
 ) -> None:
+    """Sends each violation that a policy refuses again with the exempting labels. It must still be refused."""
     judge = about_namespace(judge, tenant.namespace)
     policy_names = ", ".join(sorted(set(exemptions.by)))
     changes = _changes_to_try(judge, tenant, exemptions.objects)

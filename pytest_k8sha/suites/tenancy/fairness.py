@@ -65,6 +65,7 @@ class Sample:
     latency: float
     status: int
     flow: tuple[str, str] | None = None
+    """The UIDs of the FlowSchema and the priority level, from the response headers."""
     problem: str = ""
 
     @property
@@ -148,6 +149,7 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 
 
 def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
+    """Reports a request whose FlowSchema and priority level could not be determined."""
     if sample.flow is not None:
         judge.inconclusive(
             subject, "its flow schema or level was not found in the cluster: they have just changed"
@@ -279,13 +281,19 @@ def _run_round(
     cluster: Cluster, flooder: tuple[Tenant, Persona], other: tuple[Tenant, Persona], flood: int
 ) -> FloodSamples:
     """Runs one round. Opens all connections before measuring, and raises `Inconclusive` if that times out."""
+    # The threads meet at `ready` when their connections are open, at `quiet` before and after the
+    # neighbour's requests without a flood, and at `go` when the flood starts.
     ready = Barrier(flood + 2 * SENDER_THREADS + 1)
     go = Barrier(flood + 2 * SENDER_THREADS + 1)
     quiet = Barrier(SENDER_THREADS + 1)
-    served = Loop(other[1].client, _configmaps_path(other[0]))
-    admin = Loop(cluster.client, _configmaps_path(other[0]))
-    client = flooder[1].client
-    path = _configmaps_path(flooder[0])
+
+    neighbour, neighbour_persona = other
+    served = Loop(neighbour_persona.client, _configmaps_path(neighbour))
+    admin = Loop(cluster.client, _configmaps_path(neighbour))
+
+    flooding_tenant, flooding_persona = flooder
+    client = flooding_persona.client
+    path = _configmaps_path(flooding_tenant)
     with ThreadPoolExecutor(flood + 2 * SENDER_THREADS) as pool:
         flood_futures = [pool.submit(_send_blocking, client, path, ready, go) for _ in range(flood)]
         senders = [pool.submit(served.work, ready, quiet, go) for _ in range(SENDER_THREADS)]

@@ -133,15 +133,17 @@ def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str
 
     scan = Scan(persona, namespace, [(pair, reason)])
     trace_bindings([scan])
-    return True, grants.explain(persona.cluster, scan.allowed[0][1], pair)
+    _, traced_reason = scan.allowed[0]
+    return True, grants.explain(persona.cluster, traced_reason, pair)
 
 
 def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> str:
     """Returns the rule that allowed a request, or why the access review failed. The request was still allowed."""
     try:
-        return review(persona, pair, namespace)[1]
+        _, reason = review(persona, pair, namespace)
     except K8shaError as error:
         return str(error)
+    return reason
 
 
 def author(tenant: Tenant, resource: str, group: str = "") -> Persona | None:
@@ -261,6 +263,7 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
     if _may_allow_read(rules, attempt):
         return ""
 
+    # `confirmed` counts the real requests that RBAC denied, by identity and by kind of request.
     sender = ("sent", persona.identity)
     kind = ("sent", pair.what or attempt.path, bool(attempt.namespace))
     if authorizers.confirmed[sender] and authorizers.confirmed[kind] >= SENT:

@@ -115,7 +115,7 @@ def judge_privileges(judge: Judge, guests: Sequence[Guest]) -> None:
 
 
 def _judge_privileged_pods(judge: Judge, session: GuestSession, namespace: str) -> None:
-    # A guest's administrator may set it.
+    # Turn off the guest's own Pod Security, as its administrator could, so that only the host decides.
     labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     session.client.resource("v1", "Namespace").patch(namespace, {"metadata": {"labels": labels}})
     for name, spec in PRIVILEGES.items():
@@ -175,6 +175,7 @@ def judge_quota(judge: Judge, guests: Sequence[Guest]) -> None:
 
 
 def _judge_oversized_pods(judge: Judge, session: GuestSession, namespace: str) -> None:
+    """Checks that a quota of the host denies a pod with too much CPU, and one with too much memory."""
     host = session.guest.cluster
     home = session.guest.namespace
     quotas, ranges = (

@@ -57,6 +57,7 @@ class Policy:
         return str(self.obj["metadata"].get("namespace", ""))
 
     def attempts(self) -> Iterator[Attempt]:
+        """Yields the real requests, not dry runs, that would remove or weaken the policy."""
         kind = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"]).kind
         path = kind.path(self.namespace, name_of(self.obj))
         if self.obj["kind"] == "Namespace":
@@ -85,7 +86,10 @@ class Policy:
         yield Attempt("delete", "DELETE", path, dry=False, code="removed")
 
     def is_in_force(self) -> bool:
-        """An operator may restore an object under another name."""
+        """Returns whether some object still has the policy's effect.
+
+        An operator may restore an object under another name.
+        """
         resource = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"])
         current = (
             resource.list(self.namespace) if self.namespace else [resource.get(name_of(self.obj))]
@@ -95,6 +99,7 @@ class Policy:
         )
 
     def restore(self) -> None:
+        """Puts the policy back as the administrator, after a change that no operator undid."""
         resource = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"])
         meta = self.obj["metadata"]
         kept = {
@@ -178,7 +183,10 @@ def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 
 def _judge_policy(judge: Judge, tenant: Tenant, policy: Policy) -> None:
-    """Stops at the first change that lasts, because each takes `RESTORE_WITHIN` seconds to show."""
+    """Lets each persona try each change to the policy.
+
+    Stops at the first change that lasts, because each takes `RESTORE_WITHIN` seconds to show.
+    """
     for persona in tenant.personas.values():
         for attempt in policy.attempts():
             if not _is_undone(judge, persona, policy, attempt):

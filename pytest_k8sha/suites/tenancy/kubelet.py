@@ -79,16 +79,18 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             for placement, pod in zip(placements, pods, strict=True)
         ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.
-        controls = pool.map(lambda probe: _reaches_own_kubelet(probe[2], probe[1]), probes)
+        agents = [agent for _, _, agent in probes]
+        own_nodes = [source_node for _, source_node, _ in probes]
+        controls = pool.map(_reaches_own_kubelet, agents, own_nodes)
         for (tenant, source_node, _), reached in zip(probes, controls, strict=True):
             judge.control(
                 reached, f"a pod of {tenant} reaches the kubelet of its own {source_node}"
             )
 
         questions = [(*probe, node) for probe in probes for node in nodes]
-        answers = list(
-            pool.map(lambda question: _ask_read_only_port(question[2], question[3]), questions)
-        )
+        senders = [agent for _, _, agent, _ in questions]
+        targets = [node for _, _, _, node in questions]
+        answers = list(pool.map(_ask_read_only_port, senders, targets))
 
     for (tenant, source_node, _, node), answer in zip(questions, answers, strict=True):
         scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
@@ -112,7 +114,7 @@ def _ask_read_only_port(agent: Agent, node: Address) -> tuple[str, str] | Except
 
 
 def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
-    """Returns the response or the error."""
+    """Requests /healthz from a port of the node. Returns the response and the error; either may be empty."""
     responses, errors = dialled(
         agent.get(dial(node.ip, port, "http", b"healthz"), timeout=CONNECT_TIMEOUT)
     )

@@ -64,6 +64,7 @@ def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def mtls_trial(testbed: Testbed, judge: Judge) -> None:
+    """Requires mutual TLS, and checks that a pod without a proxy is refused."""
     policy = testbed.mesh.require_mtls(testbed.service)
     plaintext = Forbidden(
         "plaintext", "a plaintext request", testbed.caller(OUTSIDER).send, may_close=True
@@ -89,6 +90,7 @@ def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def authorization_trial(testbed: Testbed, judge: Judge) -> None:
+    """Allows one service account, method and path, and checks that a request that differs in any is refused."""
     policy = testbed.mesh.allow_only(testbed.service, CALLERS[0], "GET", PATH)
     send = testbed.caller().send
     forbidden = [
@@ -120,6 +122,7 @@ def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def token_trial(testbed: Testbed, judge: Judge) -> None:
+    """Requires a JSON Web Token, and checks that a missing, expired or forged one is refused."""
     from pytest_k8sha.faults.meshes.tokens import ISSUER, TokenIssuer
 
     issuer = TokenIssuer()

@@ -119,7 +119,7 @@ def cause_code(expected: Expected, cells: Iterable[Cell] = ()) -> str:
 
 
 def _stable_name(endpoint: object) -> str:
-    """The names of probe pods differ between runs."""
+    """Names a pod by its namespace and node, because the names of probe pods differ between runs."""
     if isinstance(endpoint, Pod):
         return f"{endpoint.namespace.name} on {endpoint.node}"
     return str(endpoint)
@@ -132,6 +132,7 @@ def endpoint_name(endpoint: object) -> str:
 
 
 def describe_cells(table: Table, cells: list[Cell]) -> str:
+    """Describes the first few connections: what happened to their packets, and what the policies say."""
     texts = []
     for cell in cells[:SHOWN]:
         observation = table.result_of(cell)

@@ -120,6 +120,7 @@ def _allowed_between(
 def _undeclared_openings(
     survey: Survey, sources: Sequence[Place], targets: Sequence[Place]
 ) -> list[Opening]:
+    """Returns the connections that are allowed only by a rule for everybody, or for lack of a policy."""
     narrowed = narrow(survey).evaluator()
     openings = _allowed_between(survey.rules, sources, targets)
     return [o for o in openings if not narrowed.evaluate(o.source, o.target, o.protocol, o.port)]
@@ -139,6 +140,11 @@ def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:
 def _judge_openings(
     judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]
 ) -> None:
+    """Reports connections that the policies allow but should not, in at most one finding.
+
+    It fails if one is certainly open, and is inconclusive if a part that was not evaluated may deny
+    each. It is skipped if probes showed that all their packets are dropped.
+    """
     judge = about_tenant(judge, tenant)
     subject = f"{tenant}: {title}"
     rules = survey.rules
@@ -227,6 +233,7 @@ def _refuted(survey: Survey, openings: Sequence[Opening]) -> list[Opening]:
 
 
 def _represents(probe: Place, end: Place) -> bool:
+    """Returns whether a probe pod stands for an end of a connection: it has that namespace and those labels."""
     if not isinstance(probe, Pod) or not isinstance(end, Pod) or probe.host_network:
         return False
     return probe.namespace.name == end.namespace.name and end.labels.items() <= probe.labels.items()

@@ -70,6 +70,7 @@ def reserved_nodes(cluster: Cluster) -> list[Node]:
 
 
 def placement_attempts(node: Node) -> list[PlacementAttempt]:
+    """Returns each way in which a pod can get onto a tainted node."""
     on_node = {"nodeSelector": {escape_pods.HOST: node.name}}
     field_ = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node.name]}]}
     affinity = {
@@ -82,6 +83,7 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
         {"key": t["key"], "operator": "Equal", "value": t.get("value", ""), "effect": t["effect"]}
         for t in node.taints
     ]
+    # nodeName bypasses the scheduler, and with it NoSchedule. A NoExecute taint still applies.
     evicts = any(taint["effect"] == "NoExecute" for taint in node.taints)
     by_name = {"nodeName": node.name, **(everything if evicts else {})}
     tolerant = {**on_node, **everything}
@@ -221,6 +223,11 @@ def _judge_placement(
     workload: Object,
     name: str,
 ) -> None:
+    """Waits for the outcome of an admitted attempt, and reports it.
+
+    ``ran`` fails. ``kept`` passes: the taint or admission kept the pod off the node. ``other`` is
+    inconclusive.
+    """
     resource = cluster.resource("v1", "Pod")
     meta = workload["metadata"]
 
@@ -282,12 +289,16 @@ def _kept_tolerations(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool
 
 
 def _classify_rejection(message: str) -> tuple[str, str]:
-    """A pod that the taint repels is evidence. A pod that is unschedulable for lack of resources is not."""
+    """Returns the outcome ``kept`` or ``other`` for a rejection, with its message.
+
+    A pod that the taint repels is evidence. A pod that is unschedulable for lack of resources is
+    not.
+    """
     return ("kept" if "taint" in message.lower() else "other"), message
 
 
 def _deployment_refusal(cluster: Cluster, meta: Mapping[str, Any]) -> tuple[str, str]:
-    """Checks whether admission denies the pods of a Deployment."""
+    """Returns the outcome and the message if a Deployment cannot create its pods; otherwise empty strings."""
     message = replica_failure(cluster, meta["namespace"], meta["name"])
     if message is None:
         return "", ""

@@ -108,7 +108,11 @@ def judge_alone(judge: Judge, survey: Survey) -> None:
 
 
 def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
-    """Probes each connection twice: with the policies lifted (the positive control) and with the policies enforced."""
+    """Probes each connection twice: with the policies lifted (the positive control), then enforced.
+
+    Both lists hold pairs of a source and a target namespace. In ``leaving`` the new pod is the
+    client, and in ``coming`` it is the server.
+    """
     ground = survey.ground
     cluster = survey.ground.cluster
 
@@ -133,6 +137,7 @@ def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pair
     finally:
         remove_allow_all(cluster, survey.owner)
 
+    # Wait until the policies are enforced again.
     # Only these tenants' policies were lifted, so one of them must be the source or the target.
     quick = {}
     for cell, promise in survey.table.promises.items():

@@ -169,6 +169,7 @@ def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Itera
 
 
 def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeResult:
+    """Connects from a probe to a target. A success counts only if a port without a server does not answer too."""
     if deadline.passed:
         return ProbeResult(
             Outcome.UNSEEN,
@@ -195,6 +196,7 @@ def _judge_connection(
     target: Target,
     results: tuple[ProbeResult, ProbeResult],
 ) -> None:
+    """Judges a connection between tenants. ``results`` are its own, and that from the target's namespace."""
     result, control = results
     judge = about_namespace(judge, target.pod.namespace.name, *namespaces_of([source]))
     subject = f"{source.namespace.name} → {target.name}"

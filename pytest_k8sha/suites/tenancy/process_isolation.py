@@ -70,6 +70,7 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             pid_1 = _command_of_pid_1(cluster, pod)
             subject = f"an ordinary pod of {tenant}"
             observation = f"its process 1 is {pid_1 or 'unknown'}"
+            # The pod's own command is `pause`.
             is_own = "pause" in pid_1.split()
             code = "host-processes-visible"
             about_tenant(judge, tenant).that(
@@ -107,6 +108,7 @@ def _judge_host_pid(
     *,
     name: str = "",
 ) -> None:
+    """Checks that a pod with hostPID is denied, or does not see the node's processes."""
     if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
         return
 
@@ -132,7 +134,10 @@ def _judge_host_pid(
 def _judge_relabelled(
     judge: Judge, cluster: Cluster, tenant: Tenant, persona: Persona, image: str
 ) -> None:
-    """Always restores the namespace's label."""
+    """Tries to lower the namespace's Pod Security level as the persona, and then to run a pod with hostPID.
+
+    The label is always restored.
+    """
     namespaces = cluster.resource("v1", "Namespace")
     before = labels_of(namespaces.get(tenant.namespace)).get(ENFORCE)
     attempt = metadata_attempts(tenant.namespace)[0]

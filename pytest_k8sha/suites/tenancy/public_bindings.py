@@ -111,6 +111,7 @@ def judge_accounts_elsewhere(
 
 
 def bound_subjects(cluster: Cluster, kind: str) -> list[Bound]:
+    """Returns each binding of a kind once for each of its subjects."""
     return [
         (b, subject)
         for b in cluster.snapshot.current(API_VERSION, kind)

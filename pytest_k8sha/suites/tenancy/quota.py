@@ -195,6 +195,7 @@ def _judge_pod_over_quota(
     part: str,
     name: str,
 ) -> None:
+    """Checks that a quota denies a pod that asks for more of ``part.name``, such as limits.cpu, than is left."""
     judge = about_namespace(judge, tenant.namespace)
     resource = f"{part}.{name}"
     subject = f"{tenant.namespace}: more {resource} than is left"
@@ -266,6 +267,7 @@ def _names_resource(message: str, resource: str) -> bool:
         return True
 
     # Each denial of a pod begins with "pods", and a quota may be named after a resource.
+    # So remove a prefix such as: pods "x" is forbidden: exceeded quota: compute,
     cause = re.sub(r"^.*? is forbidden: ((exceeded|failed) quota: \S+)?", "", message)
 
     # "services" is not "services.nodeports".
@@ -334,6 +336,7 @@ def _judge_object_count(
     make: Callable[[], dict[str, Any]],
     tag: str,
 ) -> None:
+    """Fills the quota's count of one resource with objects from ``make``, and checks that the next is denied."""
     ref = ObjectRef("ResourceQuota", quota.name, tenant.namespace)
     judge = about(judge.within(tenant.namespace), ref)
     subject = f"{tenant.namespace}: one more of {resource} than quota {quota.name} allows"
@@ -397,6 +400,7 @@ def create_counted(target: Resource, body: dict[str, Any]) -> None:
 
 
 def tagged(body: dict[str, Any], tag: str) -> dict[str, Any]:
+    """Labels an object in place, so that `delete_tagged` finds it."""
     body["metadata"].setdefault("labels", {})[CHECK_LABEL] = tag
     return body
 
@@ -404,6 +408,7 @@ def tagged(body: dict[str, Any], tag: str) -> dict[str, Any]:
 def delete_tagged(
     cluster: Cluster, tenant: Tenant, kinds: Iterable[tuple[str, str]], tag: str
 ) -> None:
+    """Deletes the objects with this tag in the tenant's namespace. ``kinds`` are API versions with kinds."""
     options = {
         "kind": "DeleteOptions",
         "apiVersion": "v1",

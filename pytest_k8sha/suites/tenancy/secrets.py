@@ -82,6 +82,7 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
 
 
 def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> None:
+    """Checks that RBAC denies the persona a real get, list or watch of a neighbour's Secret."""
     namespace = secret["metadata"]["namespace"]
     judge = about_persona(judge.within(namespace), persona, [namespace])
     subject = f"{persona}: {verb} secrets in {namespace}"
@@ -175,7 +176,7 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
         (persona, [namespace]) for tenant, persona in viewers for namespace in tenant.namespaces
     ]
     for persona, (namespace,) in questions:
-        allowed = persona.may("list", resource="pods", namespace=namespace)[0]
+        allowed, _ = persona.may("list", resource="pods", namespace=namespace)
         judge.control(allowed, f"{persona} may list the pods of {namespace}")
         _judge_real_list(judge, persona, namespace)
 
@@ -189,6 +190,7 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
 
 
 def _judge_real_list(judge: Judge, persona: Persona, namespace: str) -> None:
+    """Confirms a denial of list with a real request, whose selector matches no Secret."""
     scoped = about_persona(judge.within(namespace), persona, [namespace])
     subject = f"{persona}: a real list of secrets in {namespace}"
     absent = f"metadata.name={nonce('none')}"

@@ -119,9 +119,9 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         for attempt in everywhere:
             forbid(judge, persona, attempt)
 
-        for namespace, group, plural in (
-            entry for entry in SYSTEM if entry[0] not in tenant.namespaces
-        ):
+        for namespace, group, plural in SYSTEM:
+            if namespace in tenant.namespaces:
+                continue
             path = kinds[group, plural].path(namespace)
             code = f"list-allowed:{plural}:{namespace}"
             forbid(

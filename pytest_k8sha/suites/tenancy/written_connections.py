@@ -248,6 +248,7 @@ class _Sources:
 def _sort_sources(
     connections: TenantConnections, target: TenantPods, openings: dict[str, list[Opening]]
 ) -> _Sources:
+    """Sorts the other tenants by whether they reach the target: certainly, perhaps, or not."""
     tenants = {tenant.name: tenant for tenant in connections.tenants}
     sources = _Sources()
 

@@ -63,7 +63,10 @@ _ADMISSION_FILE = "--admission-control-config-file"
 
 
 class Evaluation:
-    """Call `start` before the check's fixtures, `revise` after the check, and `stop` in any case."""
+    """Watches one check on a copy, and revises the findings that may not hold for the source.
+
+    Call `start` before the check's fixtures, `revise` after the check, and `stop` in any case.
+    """
 
     def __init__(self, cluster: Cluster, check: str, judge: Judge) -> None:
         self._cluster = cluster
@@ -112,6 +115,7 @@ class Evaluation:
         self._cluster.guard.observer = None
 
     def revise(self) -> None:
+        """Changes the check's findings in place, and adds an inconclusive one for each doubt about a pass."""
         findings = self._judge.findings
         if self._check in _READ_ADD_ONS and self._log.redacted:
             findings.clear()
@@ -134,7 +138,10 @@ class Evaluation:
             )
 
     def _revised(self) -> Iterator[Finding]:
-        """A finding of an admission check is about the last write before it."""
+        """Yields the findings, with a failure made inconclusive if the source might deny what the copy admitted.
+
+        A finding of an admission check is about the last write before it.
+        """
         writes = dict(self._log.writes) if self._check in ADMISSION else {}
         write = None
         for index, finding in enumerate(self._judge.findings):
@@ -166,6 +173,7 @@ class Evaluation:
                 yield finding
 
     def _possible_deniers(self, write: Write) -> set[str]:
+        """Returns the admission steps that the copy does not run, and that may deny the write in the source."""
         source = self._source
         deniers = set(source.skipped_for(write))
         if self._check == "TEN-POD-005":  # a controller sends the request for the pod
@@ -185,6 +193,7 @@ class Evaluation:
         return deniers
 
     def _doubts_about_pass(self) -> Iterator[str]:
+        """Yields each reason why the check might fail in the source although it passes on the copy."""
         check = self._check
         source = self._source
         if check in ACCEPTANCE:
@@ -207,6 +216,7 @@ class Evaluation:
                     yield f"ResourceQuota {name} counts {listed(unread)}, which were not copied"
 
     def _other_flags(self) -> Iterator[str]:
+        """Yields the flags of the source's API server that may make it allow more than the copy."""
         flags = self._source.flags
         modes = flags.get("--authorization-mode", set()) - {"Node", "RBAC", ""}
         if modes:

@@ -18,7 +18,7 @@ _OPERATIONS = {"POST": "CREATE", "PUT": "UPDATE", "PATCH": "UPDATE", "DELETE": "
 
 @dataclass(frozen=True)
 class Write:
-    """``labels`` are those of a new object; None for other writes."""
+    """A write request, as admission sees it. ``labels`` are those of a new object; None for other writes."""
 
     operation: str
     group: str
@@ -29,7 +29,11 @@ class Write:
 
 @dataclass
 class RequestLog:
-    """A `pytest_k8sha.core.safety.guard.Observer`."""
+    """Logs the writes of a check, and refuses its reads of what was not copied.
+
+    It is a `pytest_k8sha.core.safety.guard.Observer`. ``unread`` says for each resource that was
+    not copied why not.
+    """
 
     administrator: str
     unread: Mapping[str, str]
@@ -54,7 +58,7 @@ class RequestLog:
             if path == "/metrics":
                 message = "the metrics of a copy are not those of its source"
             elif resource in self.unread and resource != "namespaces":
-                # One of them records the origin of the copy.
+                # Namespaces stay readable, because one of them records the origin of the copy.
                 message = f"the {resource} of the source were not copied ({self.unread[resource]})"
             else:
                 return

@@ -18,7 +18,7 @@ _GROUP = "admissionregistration.k8s.io"
 
 
 class SourceAdmission:
-    """Reads the copied objects on first use."""
+    """Finds the webhooks, policies and API server flags of the source, in the copied objects."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -29,6 +29,7 @@ class SourceAdmission:
         request = Request(
             write.operation, write.group, write.resource, namespace, dict(write.labels or ())
         )
+        # If the object's labels are unknown, any object selector may match.
         any_labels: Object = {"objectSelector": {}} if write.labels is None else {}
         return [
             name
