@@ -94,7 +94,11 @@ def apirehearse(cluster: Cluster, method: str, path: str, body: Mapping[str, Any
 
 @dataclass(frozen=True)
 class ApiTarget(Target):
-    """The target that `apiread`, `apiwrite` and `apirehearse` return."""
+    """The target that `apiread`, `apiwrite` and `apirehearse` return.
+
+    ``at`` is the URL of one API server, or empty for the cluster's address. ``rehearsal`` has the method, the path
+    and the body of a dry run.
+    """
 
     cluster: Cluster = field(kw_only=True)
     writes: bool = False
@@ -119,13 +123,18 @@ class ApiTarget(Target):
 
     @contextmanager
     def opened(self, rate: float) -> Iterator[dict[str, Any]]:
-        """Raises `UsageError` for a rate that would itself load the API server."""
+        """Yields the configuration for the probe's process. A write probe's ConfigMaps exist during the block.
+
+        Raises `UsageError` for a rate that would itself load the API server.
+        """
         if rate > FASTEST:
             problem = "a probe of the API must send fewer requests per second"
             raise UsageError(problem, value=rate, allowed=[f"up to {FASTEST:g}"])
 
         cluster = self.cluster
+        # The uid of kube-system identifies a cluster, and exposes a response from another one.
         uids = [cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"], *self.uids]
+        # Each ConfigMap needs enough keys that none is written twice within `STALE` seconds.
         fields = math.ceil(rate * STALE / OBJECTS)
         config = {
             **self.describe(),

@@ -22,7 +22,7 @@ from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.faults.probes.protocols import NONCE, Result
 from pytest_k8sha.faults.probes.sample import Outcome
 
-_KINDS = {
+_OUTCOME_OF_TRANSPORT_ERROR = {
     "refused": Outcome.REFUSED,
     "reset": Outcome.RESET,
     "timeout": Outcome.TIMEOUT,
@@ -78,6 +78,7 @@ class Calls:
         self._threads = ThreadPoolExecutor(min(MOST_THREADS, threads))
 
     async def ask(self, nonce: str) -> Result:
+        """Sends one request of the probe, and returns its result."""
         self._turn += 1
         return await asyncio.get_running_loop().run_in_executor(
             self._threads, self._call, nonce, self._turn
@@ -91,7 +92,9 @@ class Calls:
                 return self._read()
             return self._write(nonce, turn)
         except TransportError as error:
-            return Result(_KINDS.get(error.kind, Outcome.ERROR), detail=str(error)[:200])
+            return Result(
+                _OUTCOME_OF_TRANSPORT_ERROR.get(error.kind, Outcome.ERROR), detail=str(error)[:200]
+            )
         except EnvironmentFailure as error:  # no credentials, so nothing was sent
             return Result(Outcome.MISSED, detail=str(error)[:200])
         except ApiError as error:
@@ -102,6 +105,7 @@ class Calls:
             )
 
     def _read(self) -> Result:
+        """Reads the namespace kube-system, whose uid shows which cluster responds."""
         response = self._request("GET", "/api/v1/namespaces/kube-system")
         uid = response["metadata"]["uid"] if isinstance(response, dict) else ""
         if uid not in self._config["uids"]:
@@ -111,6 +115,7 @@ class Calls:
         return Result(Outcome.OK)
 
     def _write(self, nonce: str, turn: int) -> Result:
+        """Writes the nonce to a ConfigMap and reads it back. Each round over all ConfigMaps uses the next key."""
         objects = self._config["objects"]
         round_, index = divmod(turn, len(objects))
         name = objects[index]
@@ -124,6 +129,7 @@ class Calls:
         return Result(Outcome.OK)
 
     def _rehearse(self, nonce: str) -> Result:
+        """Sends a dry-run write, whose response must contain the nonce."""
         rehearsal = self._config["rehearsal"]
         body = filled(rehearsal["body"], nonce)
         try:

@@ -1,4 +1,9 @@
-"""``with availability("http://…", rate=20) as probe:`` runs a probe alongside a test and measures the downtime."""
+"""``with availability("http://…", rate=20) as probe:`` runs a probe alongside a test and measures the downtime.
+
+The requests are sent by a separate process (`pytest_k8sha.faults.probes.sender`), which appends a sample for each to
+a file. `Probe` starts and stops that process, reads the file, and keeps the times of the faults. The analysis is in
+`pytest_k8sha.faults.probes.outage`.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +43,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 SLOWEST = 1.0
+"""The lowest rate of a probe, in requests per second."""
 START_DEADLINE = 120.0
 """Seconds for the probe's process to send its first request. It can start slowly on a busy machine."""
 STOP_DEADLINE = 30.0
@@ -70,6 +76,7 @@ class Mark:
         return self
 
     def __exit__(self, *_: object) -> None:
+        # Unless `injected` was called, the injection took the whole block.
         if self.fault.end is None:
             self.fault.end = clock.now()
         else:
@@ -133,6 +140,7 @@ class Probe:
                 self._await_success(file)
             self.began = self.began or clock.now()
             self.started = clock.wall().isoformat(timespec="milliseconds")
+            # The start succeeded, so the cleanup moves to `__exit__`.
             self._stack = stack.pop_all()
         return self
 
@@ -208,8 +216,12 @@ class Probe:
         if errors and errors.explain(self.outage().counted.samples):
             timeout = min(timeout, CALM + self.timeout)  # these errors will not end
 
-        def enough(now: tuple[list[Sample], float]) -> bool:
-            successes, seconds = now
+        def describe(streak: tuple[list[Sample], float]) -> str:
+            successes, _ = streak
+            return f"{len(successes)} successes in a row; {self._describe_last_sample()}"
+
+        def is_steady(streak: tuple[list[Sample], float]) -> bool:
+            successes, seconds = streak
             if len(successes) < STEADY_COUNT:
                 return False
             return successes[-1].done - successes[0].sent >= seconds
@@ -219,8 +231,8 @@ class Probe:
             what=condition,
             timeout=timeout,
             interval=0.03,
-            accept=enough,
-            describe=lambda now: f"{len(now[0])} successes in a row; {self._last()}",
+            accept=is_steady,
+            describe=describe,
         )
 
     def judge(
@@ -237,6 +249,7 @@ class Probe:
         )
 
     def _start(self, stack: ExitStack) -> SampleFile:
+        """Starts the probe's process, and returns its sample file once it has a header. ``stack`` gets the cleanup."""
         config = stack.enter_context(self.target.opened(self.rate))
         folder = stack.enter_context(temporary.folder())
         path = self.path or folder / "samples.jsonl"
@@ -248,6 +261,8 @@ class Probe:
         order = {"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)}
         config_file.write_text(json.dumps(order))
         self._file = file = SampleFile(path, self.target.parse)
+
+        # The journal entry comes first, so that a crash cannot leave a process that nothing records.
         entry = (
             self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
         )
@@ -285,20 +300,25 @@ class Probe:
         return file
 
     def _await_success(self, file: SampleFile) -> None:
+        """Waits for the first success, from which samples count. Raises `Inconclusive` without one."""
+
         def success() -> float:
             file.more()
             return min((s.sent for s in file.samples if s.ok), default=0.0)
 
         try:
             self.began = eventually(
-                success, timeout=self._settle, interval=0.02, describe=lambda _: self._last()
+                success,
+                timeout=self._settle,
+                interval=0.02,
+                describe=lambda _: self._describe_last_sample(),
             )
         except WaitTimeout as error:
             problem = f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}"
             remedy = "make sure that the target responds before the fault is injected"
             raise Inconclusive(problem, remedy=remedy) from error
 
-    def _last(self) -> str:
+    def _describe_last_sample(self) -> str:
         samples = self._file.samples if self._file else []
         done = [sample for sample in samples if sample.outcome is not Outcome.MISSED]
         if not done:
@@ -323,6 +343,7 @@ class Probe:
 
         file.more()
         if not file.end:
+            # The process did not write its last line, so the samples end early and no objective can pass.
             last = max((s.done for s in file.samples), default=0.0)
             last_line = (
                 log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []

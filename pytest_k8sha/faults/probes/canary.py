@@ -56,6 +56,7 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
 
 
 def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
+    """Returns the pods of the canary ``name``."""
     return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
 
 

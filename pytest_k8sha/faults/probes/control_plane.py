@@ -59,6 +59,7 @@ ESSENTIAL: Mapping[str, frozenset[str]] = {
 """The health checks that each path must include for its result to be meaningful."""
 
 _LINE = re.compile(r"^\[(?P<sign>[+-])\](?P<name>\S+) (?P<said>.*)$", re.MULTILINE)
+"""Matches the line of one health check, such as ``[+]ping ok`` or ``[-]etcd failed: reason withheld``."""
 _TIMEOUT = 10.0
 _READY_TIMEOUT = 2.0
 _API_SERVERS = ObjectRef.for_name("kube-apiserver")
@@ -82,7 +83,11 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class Health:
-    """The response of ``/readyz?verbose`` or ``/livez?verbose``: each check's result, and the excluded checks."""
+    """The response of ``/readyz?verbose`` or ``/livez?verbose``.
+
+    ``said`` has the text of each health check by its name, such as ``{"etcd": "ok"}``. ``failed`` and ``excluded``
+    are names of checks, and ``text`` is the whole response.
+    """
 
     ok: bool
     said: Mapping[str, str] = field(default_factory=dict)
@@ -120,9 +125,8 @@ def endpoints(cluster: Cluster) -> list[Endpoint]:
             )
 
         now = server_time(cluster)
-        return sum(is_fresh(lease, now) for lease in identity_leases(cluster)) <= len(
-            _listed(cluster)
-        )
+        running = sum(is_fresh(lease, now) for lease in identity_leases(cluster))
+        return running <= len(_listed(cluster))
 
     wait_at_most(are_listed, goal="API servers are listed", timeout=LISTING_TIMEOUT, interval=0.5)
     return _listed(cluster)
@@ -184,6 +188,7 @@ def require_real_addresses(servers: Sequence[Endpoint]) -> None:
 
 
 def addresses(servers: Sequence[Endpoint]) -> str:
+    """Returns the addresses of API servers as a text for a message."""
     return (
         ", ".join(f"{server.address}:{server.port}" for server in servers) or "no address is listed"
     )
@@ -198,6 +203,7 @@ def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
             str(client.request("GET", path, query={"verbose": "true"}, timeout=_TIMEOUT)), ok=True
         )
     except ApiError as error:
+        # If a health check fails, the server responds with 500 and the same list of checks.
         if error.status < 500 or "[-]" not in error.message:
             raise
         return parse_health(error.message, ok=False)
@@ -222,8 +228,9 @@ def answers(
         if isinstance(answer, ApiError) and answer.status == 401
     ]
     if refused:
-        cluster.client.get("/version")
-        responses |= {key: _answer(cluster, requests[key], key[1]) for key in refused}
+        cluster.client.get("/version")  # renews the credentials, or raises
+        for address, path in refused:
+            responses[address, path] = _answer(cluster, requests[address, path], path)
     return responses
 
 
@@ -243,6 +250,7 @@ def judge_health(
     """
     for path, essential in ESSENTIAL.items():
         replies = [responses[endpoint.address, path] for endpoint in servers]
+        # Each server must run the essential checks, and every check that another server runs.
         expected = set(essential)
         for reply in replies:
             if isinstance(reply, Health):
@@ -384,16 +392,17 @@ def judge_identities(
         if seconds is not None and is_fresh(lease, now):
             fresh.append(lease)
             skew = ahead(lease, now)
-            renewal = f"{skew or f'renewed {seconds:.0f} s ago'}{_host(lease)}"
-            yield (Finding.inconclusive if skew else Finding.passed)(
-                f"Lease {name}", renewal, about=lease
-            )
+            if skew:
+                yield Finding.inconclusive(f"Lease {name}", f"{skew}{_by_host(lease)}", about=lease)
+            else:
+                renewal = f"renewed {seconds:.0f} s ago{_by_host(lease)}"
+                yield Finding.passed(f"Lease {name}", renewal, about=lease)
             continue
 
         renewal = "never renewed" if seconds is None else f"last renewed {seconds:.0f} s ago"
         yield Finding.failed(
             f"Lease {name}",
-            f"{renewal}{_host(lease)}: its API server is down or cannot write",
+            f"{renewal}{_by_host(lease)}: its API server is down or cannot write",
             rule=rule,
             remedy="start that kube-apiserver again; if it was taken out of service on purpose, delete the Lease in "
             f"kube-system: `{commands.command('kubectl -n kube-system delete lease {}', name)}`",
@@ -401,13 +410,12 @@ def judge_identities(
             code="lease-expired",
         )
 
+    # Leases can be matched with endpoints only if every fresh Lease names an address.
     peers = {peer_address(lease) for lease in fresh}
-    paired = set() if "" in peers else peers
+    lease_addresses = set() if "" in peers else peers
     for endpoint in servers:
-        if paired and endpoint.address not in paired:
-            observation = (
-                f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}"
-            )
+        if lease_addresses and endpoint.address not in lease_addresses:
+            observation = f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(lease_addresses))}"
             remedy = "check the kube-apiserver behind this endpoint, or remove it from default/kubernetes"
             yield Finding.failed(
                 endpoint, observation, rule=rule, remedy=remedy, code="endpoint-without-lease"
@@ -415,7 +423,7 @@ def judge_identities(
 
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
-        if paired and peer_address(lease) not in listed:
+        if lease_addresses and peer_address(lease) not in listed:
             server = ObjectRef.for_name(f"API server {peer_address(lease)}")
             observation = f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it"
             rule = "every running API server is an endpoint of default/kubernetes"
@@ -424,7 +432,7 @@ def judge_identities(
                 server, observation, rule=rule, remedy=remedy, code="lease-without-endpoint"
             )
 
-    if not paired and len(fresh) != len(servers):
+    if not lease_addresses and len(fresh) != len(servers):
         yield Finding.failed(
             "API servers",
             f"{len(servers)} endpoints in default/kubernetes, {len(fresh)} fresh Leases",
@@ -436,7 +444,7 @@ def judge_identities(
         )
 
 
-def _host(lease: Mapping[str, Any]) -> str:
+def _by_host(lease: Mapping[str, Any]) -> str:
     host = labels_of(lease).get("kubernetes.io/hostname")
     return f" by {host}" if host else ""
 

@@ -31,6 +31,7 @@ class Place:
 
     @property
     def sort(self) -> str:
+        """The kind of failure domain: ``zone`` or ``node``."""
         return "zone" if self.zone else "node"
 
 
@@ -53,12 +54,14 @@ def choose_zone(inventory: Inventory, *, but: Collection[str] = ()) -> Place:
 
 
 def control_planes(nodes: Iterable[Object]) -> set[str]:
+    """Returns the names of the control plane nodes."""
     return {n["metadata"]["name"] for n in nodes if node_roles.is_control_plane(n)}
 
 
 def _busiest(
     inventory: Inventory, domains: list[Place], excluded: Collection[str], kind: str
 ) -> Place:
+    """Returns the domain without an ``excluded`` node that runs the most workloads; of equals, the first by name."""
     candidates = [domain for domain in domains if domain.nodes.isdisjoint(excluded)]
     if len(domains) < 2 or not candidates:
         ready = ", ".join(map(str, domains)) or "none"
@@ -69,9 +72,9 @@ def _busiest(
 
     def workload_count(domain: Place) -> int:
         affected = (
-            w
-            for w in inventory.scalable
-            if any(stands_on(p, domain.nodes) for p in inventory.pods_of(w))
+            workload
+            for workload in inventory.scalable
+            if any(stands_on(pod, domain.nodes) for pod in inventory.pods_of(workload))
         )
         return len(set(map(str, affected)))
 
@@ -79,4 +82,5 @@ def _busiest(
 
 
 def stands_on(pod: dict[str, Any], nodes: Container[str]) -> bool:
+    """Returns whether a pod is bound to one of ``nodes``."""
     return (pod["spec"].get("nodeName") or "") in nodes

@@ -32,6 +32,7 @@ class Interval:
 
     @property
     def width(self) -> float:
+        # Two infinite bounds would subtract to NaN.
         return 0.0 if self.lo == self.hi else self.hi - self.lo
 
     @property
@@ -66,6 +67,7 @@ class Interval:
 
     def rounded(self) -> Interval:
         """The smallest interval of whole thousandths that contains this one."""
+        # The inner rounding removes floating-point noise, which would widen an exact value by a thousandth.
         lo = math.floor(round(self.lo * 1000, 6)) / 1000 if math.isfinite(self.lo) else self.lo
         hi = math.ceil(round(self.hi * 1000, 6)) / 1000 if math.isfinite(self.hi) else self.hi
         return Interval(lo, hi)

@@ -42,6 +42,8 @@ class Line(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._data += data
+        # Hand each complete response in the buffer to the oldest request. One that timed out is already done, and
+        # its response is dropped.
         while self._waiting and 0 < (end := length(self._data)) <= len(self._data):
             response = self._waiting.popleft()
             if not response.done():

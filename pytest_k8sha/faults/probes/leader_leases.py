@@ -33,9 +33,9 @@ def judge_leaders(
             )
             continue
 
-        renewal = ahead(lease, now)
-        if renewal:
-            yield Finding.inconclusive(component, renewal, related=related)
+        skew = ahead(lease, now)
+        if skew:
+            yield Finding.inconclusive(component, skew, related=related)
             continue
 
         spec = lease.get("spec") or {}
@@ -49,9 +49,10 @@ def judge_leaders(
             remedy = f"contact {operator} support" if operator else f"start {name} again"
             problems.append((f"there is no leader (last renewed {renewal})", remedy))
 
-        set_by = operator or (
-            "OpenShift" if lease["metadata"].get("namespace") == OPENSHIFT else ""
-        )
+        # A long duration is a failure only if the user can shorten it.
+        set_by = operator
+        if not set_by and lease["metadata"].get("namespace") == OPENSHIFT:
+            set_by = "OpenShift"
         if duration > LEASE_SECONDS and set_by and not problems:
             reason = f"{holder} leads; {set_by} sets the lease duration to {duration} s, and users cannot change that"
             yield Finding.skipped(component, reason, related=related)

@@ -68,8 +68,11 @@ class Ledger:
         self.attempts = {attempt.seq: attempt for attempt in attempts}
         self._lines = lines
         self._lock = threading.Lock()
+
+        # Each payload contains the hash of the one before it. An existing ledger continues its chain.
         last = max(self.attempts.values(), key=lambda attempt: attempt.seq, default=None)
-        self._next, self._tip = (last.seq + 1, last.payload_hash) if last else (1, FIRST)
+        self._next_seq = last.seq + 1 if last else 1
+        self._last_hash = last.payload_hash if last else FIRST
 
     @classmethod
     def open(cls, path: Path, writer: str = "") -> Ledger:
@@ -171,9 +174,10 @@ class Ledger:
                 self._lines.close()
 
     def _invoke(self, body: str) -> Attempt:
+        """Creates the next attempt with its payload, and syncs it to disk."""
         with self._lock:
-            seq = self._next
-            previous = self._tip
+            seq = self._next_seq
+            previous = self._last_hash
             content = {"writer": self.writer, "seq": seq, "prev": previous, "body": body}
             payload = json.dumps(content, sort_keys=True, separators=(",", ":")).encode()
             digest = sha256(payload).hexdigest()
@@ -186,8 +190,8 @@ class Ledger:
                 "at": attempt.invoked,
             }
             self._append(line, durable=True)
-            self._next = seq + 1
-            self._tip = digest
+            self._next_seq = seq + 1
+            self._last_hash = digest
             self.attempts[seq] = attempt
         return attempt
 

@@ -91,21 +91,21 @@ class Loss:
         metric: the time of the fault minus the last surviving acknowledgement. Lost writes that were acknowledged after
         the fault extend the window. ``hi`` is infinite if no write survived, since nothing then bounds the loss.
         """
-        acknowledged = sorted(
-            (
-                a
-                for a in self.attempts.values()
-                if a.outcome is Outcome.OK and a.settled is not None
-            ),
-            key=lambda a: (a.settled or 0.0, a.seq),
-        )
+        acknowledged = [
+            a for a in self.attempts.values() if a.outcome is Outcome.OK and a.settled is not None
+        ]
+        acknowledged.sort(key=lambda a: (a.settled or 0.0, a.seq))
         missing = {*self.lost, *self.corrupt}
         lost_at = [a.settled or 0.0 for a in acknowledged if a.seq in missing]
-        intact = [a.invoked for a in takewhile(lambda a: a.seq not in missing, acknowledged)]
-        start = max([inject.lo, *lost_at])
-        end = max([inject.hi, *lost_at])
-        lo = max(0.0, start - lost_at[0]) if lost_at else 0.0
-        hi = max(0.0, end - max(intact)) if intact else inf
+        intact_sent_at = [
+            a.invoked for a in takewhile(lambda a: a.seq not in missing, acknowledged)
+        ]
+
+        # The loss ends with the fault, or with the last lost write if the store acknowledged that later.
+        earliest_end = max([inject.lo, *lost_at])
+        latest_end = max([inject.hi, *lost_at])
+        lo = max(0.0, earliest_end - lost_at[0]) if lost_at else 0.0
+        hi = max(0.0, latest_end - max(intact_sent_at)) if intact_sent_at else inf
         return Interval(min(lo, hi), hi)
 
     def __str__(self) -> str:

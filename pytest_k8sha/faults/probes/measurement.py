@@ -173,6 +173,7 @@ class Measurement(ExitStack):
                     continue  # it is down, as its samples show
                 steady.append(probe)
 
+            # A probe that recovered early may have lost a request while the others were awaited.
             if all(
                 probe.outage().recovery_of(probe.faults[-1]).bounded
                 for probe in steady

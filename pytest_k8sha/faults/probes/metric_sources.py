@@ -25,6 +25,8 @@ DEFAULT_SYSTEM = "prometheus"
 
 @dataclass(frozen=True)
 class MetricSample:
+    """The current value of one series in the result of a query."""
+
     labels: Mapping[str, str]
     value: float
 
@@ -153,6 +155,7 @@ class MetricsServer(Part):
         except UsageError as error:
             raise ValueError(str(error)) from error
 
+        # A URL through the API server's service proxy starts with /api/v1/namespaces/, and is a base URL.
         if "/api/v1" in urlsplit(url).path.removeprefix("/api/v1/namespaces/"):
             raise ValueError("give the base URL, without /api/v1")
         return url.rstrip("/")
@@ -176,7 +179,8 @@ class MetricsServer(Part):
         return next(source for source in METRIC_SOURCES if source.name == self.system)
 
     def connect(self) -> MetricsClient:
-        """Sends no request. Raises `UsageError` if the token cannot be read."""
+        """Returns a client for this server, without sending a request. Raises `UsageError` if the token cannot be
+        read."""
         kind, _, name = self.token.partition(":")
         try:
             token = (
@@ -185,6 +189,7 @@ class MetricsServer(Part):
         except (OSError, UnicodeDecodeError):
             token = ""
 
+        # The token goes into an HTTP header, so it must be printable ASCII without spaces.
         if self.token and not re.fullmatch(r"[!-~]+", token):
             remedy = "put only the token in that variable or file"
             raise UsageError(

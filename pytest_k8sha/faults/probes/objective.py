@@ -35,6 +35,7 @@ is then a tenth of the objective (the rule T <= target/20 for open-loop probes).
 FASTEST = 1000.0
 """The highest rate of a probe, in samples per second."""
 
+# Matches "p99.9 < 300ms" and "downtime <= 1m30s", where "30s" is the rest.
 _CLAUSE = re.compile(
     r"(?P<figure>[A-Za-z_]+[0-9.]*)\s*(?P<relation><=|>=|<|>)\s*(?P<number>[0-9]+(?:\.[0-9]+)?)\s*(?P<unit>[A-Za-zµ%]*)"
     r"(?P<rest>[0-9a-zµ. ]*)",
@@ -46,7 +47,11 @@ _PERCENTILE = re.compile(r"p([0-9]{1,2}(?:\.[0-9]{1,3})?)", re.ASCII)
 
 @dataclass(frozen=True)
 class Clause:
-    """One clause of an objective. ``limit`` is in seconds, or a fraction of 1 for rates."""
+    """One clause of an objective, such as ``downtime <= 5s``.
+
+    ``figure`` is the metric, and ``text`` the clause as it is shown. ``limit`` is in seconds, or a fraction of 1 for
+    rates.
+    """
 
     figure: str
     relation: str
@@ -87,13 +92,12 @@ class Objective:
     def parse(cls, text: str) -> Objective:
         """Parses an objective. Raises `UsageError` that names the invalid clause."""
         clauses = tuple(_clause(part.strip(), text) for part in text.split(","))
-        doubled = [
-            c.figure
-            for n, c in enumerate(clauses)
-            if c.figure in {other.figure for other in clauses[:n]}
-        ]
-        if doubled:
-            raise UsageError(f"the objective names {doubled[0]} twice", value=text)
+
+        figures: set[str] = set()
+        for clause in clauses:
+            if clause.figure in figures:
+                raise UsageError(f"the objective names {clause.figure} twice", value=text)
+            figures.add(clause.figure)
         return cls(clauses)
 
     def fit(self, rate: float, timeout: float) -> None:
@@ -132,6 +136,7 @@ def pace(limit: float) -> float:
 
 
 def _clause(text: str, objective: str) -> Clause:
+    """Parses one clause. ``objective`` is the whole text, for the message of the `UsageError`."""
     match = _CLAUSE.fullmatch(text)
     if not match:
         remedy = "write it as downtime <= 5s, error_rate < 0.1%, p99 < 300ms, availability >= 99.9%"
@@ -154,9 +159,9 @@ def _clause(text: str, objective: str) -> Clause:
         problem = "has an unknown unit" if unit else "has no unit"
         raise UsageError(f"the objective {text!r} {problem}", value=unit or None, allowed=units)
 
-    upward = figure == "availability"
-    if (relation[0] == ">") != upward:
-        bound, relations = ("a lower", [">", ">="]) if upward else ("an upper", ["<", "<="])
+    is_minimum = figure == "availability"
+    if (relation[0] == ">") != is_minimum:
+        bound, relations = ("a lower", [">", ">="]) if is_minimum else ("an upper", ["<", "<="])
         raise UsageError(f"{figure} has {bound} limit", value=text, allowed=relations)
     if unit == "%" and number > 100:
         raise UsageError("a percentage cannot exceed 100 %", value=text)
@@ -175,6 +180,7 @@ def _clause(text: str, objective: str) -> Clause:
 
 
 def _fit_time(clause: Clause, rate: float, timeout: float) -> None:
+    """Raises `UsageError` unless a probe with this rate and timeout can resolve the time that a clause limits."""
     if clause.limit <= 0:
         problem = "zero downtime cannot be measured: an outage fits between two samples"
         remedy = "give the longest downtime that users accept, or require error_rate <= 0%"

@@ -1,4 +1,12 @@
-"""The analysis of a probe's samples: downtime windows, metrics with error bars, and verdicts."""
+"""The analysis of a probe's samples: downtime windows, metrics with error bars, and verdicts.
+
+Each metric is an `Interval`, because the samples only bound it. A clause such as ``longest <= 5s`` passes for
+[3.9, 4.1], fails for [5.2, 5.4], and is inconclusive for [4.9, 5.1].
+
+Two doubts make a verdict inconclusive. A pass needs evidence: a probe that ran to its end, a request after each
+fault, and enough samples. A failure must be the fault's own: it does not count if the errors before the fault
+(`SteadyErrors`) explain it.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +41,7 @@ replicas, and 1 in 55 with eight."""
 WINDOW = 100
 """The number of requests just before a fault that form its baseline; earlier errors were transient."""
 SIGNIFICANCE = 0.001
+"""The baseline explains the errors after a fault unless their p-value is below this."""
 
 
 @dataclass
@@ -64,9 +73,8 @@ class SteadyErrors:
     @classmethod
     def before(cls, samples: Sequence[Sample], moment: float) -> SteadyErrors | None:
         """Returns the errors among the last requests that completed before ``moment``; None if there are none."""
-        baseline = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment][
-            -WINDOW:
-        ]
+        earlier = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment]
+        baseline = earlier[-WINDOW:]
         failures = [sample for sample in baseline if not sample.ok]
         if not failures:
             return None
@@ -76,9 +84,11 @@ class SteadyErrors:
         """Returns whether the baseline errors explain the failures in ``samples``: both their share and their longest
         run, since a short outage hardly raises the share in a long trial."""
         results = [sample.ok for sample in samples if sample.outcome is not Outcome.MISSED]
-        run = max((len(list(group)) for ok, group in groupby(results) if not ok), default=0)
+        longest_run = max((len(list(group)) for ok, group in groupby(results) if not ok), default=0)
         by_share = self._p_value(len(results), results.count(False))
-        return min(by_share, self._p_value(run, run) * max(len(results), 1)) >= SIGNIFICANCE
+        # The run could have begun at any sample, so its chance is multiplied by their number.
+        by_run = self._p_value(longest_run, longest_run) * max(len(results), 1)
+        return min(by_share, by_run) >= SIGNIFICANCE
 
     def _p_value(self, sent: int, failed: int) -> float:
         """Fisher's exact test, one-sided: the chance of so few failures in the baseline at an unchanged rate."""
@@ -215,6 +225,7 @@ class Outage:
 
     @cached_property
     def _latencies(self) -> tuple[list[float], list[float]]:
+        """The sorted lower bounds and upper bounds of the latencies, in seconds."""
         sent = [sample for sample in self.counted.samples if sample.outcome is not Outcome.MISSED]
         # A request that failed was never answered, however quickly it was refused.
         failed = [math.inf for sample in sent if not sample.ok]
@@ -269,27 +280,34 @@ class Outage:
         `STEADY_SECONDS` follow the last failure. If missed samples left a gap that long, a failure may have lasted to
         its end, and the upper bound counts from there.
         """
-        until = min(
+        next_fault_at = min(
             (other.start for other in self.faults if other.start > fault.start), default=math.inf
         )
         # The fault may also break a request that was in flight when it began.
         affected = [
             s for s in self.samples if s.outcome is not Outcome.MISSED and s.done >= fault.start
         ]
-        failures = [s for s in affected if not s.ok and s.sent < until]
+        failures = [s for s in affected if not s.ok and s.sent < next_fault_at]
         lo = 0.0
-        last = max(fault.start, blind(self.samples, STEADY_SECONDS, fault.start, until))
+        last_missed_at = blind(self.samples, STEADY_SECONDS, fault.start, next_fault_at)
+        last_doubt_at = max(fault.start, last_missed_at)
         if failures:
-            failed = max(s.sent for s in failures)
-            lo = max(0.0, failed - (fault.end if fault.end is not None else failed))
-            last = max(last, failed)
+            last_failure_at = max(s.sent for s in failures)
+            if fault.end is not None:
+                lo = max(0.0, last_failure_at - fault.end)
+            last_doubt_at = max(last_doubt_at, last_failure_at)
 
-        after = sorted((s for s in affected if s.ok and s.sent > last), key=lambda s: s.done)
-        steady = len(after) >= STEADY_COUNT and after[-1].done - after[0].sent >= STEADY_SECONDS
+        successes = sorted(
+            (s for s in affected if s.ok and s.sent > last_doubt_at), key=lambda s: s.done
+        )
+        steady = (
+            len(successes) >= STEADY_COUNT
+            and successes[-1].done - successes[0].sent >= STEADY_SECONDS
+        )
         if self.broken or not steady:
             return Interval(lo, math.inf)
 
-        return Interval(lo, max(lo, after[0].done - fault.start))
+        return Interval(lo, max(lo, successes[0].done - fault.start))
 
     def figure(self, clause: Clause) -> Interval:
         """Returns the metric that a clause limits. Raises `UsageError` for recovery if no fault was marked."""
@@ -336,6 +354,7 @@ class Outage:
         return Verdict.INCONCLUSIVE
 
     def _judge(self, clause: Clause) -> Judgement:
+        """Evaluates one clause, and makes its verdict inconclusive for the doubts that the module describes."""
         value = self.figure(clause)
         if self.never_up:
             reason = "the target never answered, so no outage can be measured"
@@ -371,35 +390,44 @@ class Outage:
     def _too_few(self, clause: Clause) -> str:
         """Returns why there are too few samples to pass a rate or a percentile; empty if there are enough."""
         if clause.share is not None:
-            part = 1 - clause.share
+            allowed_share = 1 - clause.share
         elif clause.unit == "%" and self.unseen:
             return self.unseen
         elif clause.unit == "%":
-            part = 1 - clause.limit if clause.figure == "availability" else clause.limit
+            allowed_share = 1 - clause.limit if clause.figure == "availability" else clause.limit
         else:
             return ""
 
         counted = self.counted
         if counted.missed > MISSED_ALLOWED * len(counted.samples):
             return f"{counted.missed} of {len(counted.samples)} samples were missed: this machine could not keep up"
-        if self.faults and math.isfinite(
-            blind(self.samples, STEADY_SECONDS, min(f.start for f in self.faults))
-        ):
-            # A fault's errors are concentrated in time, and may have fallen into this gap.
-            worst = [
+
+        if self._has_gap_since_fault():
+            # A fault's errors are concentrated in time, and may have fallen into this gap. So the clause must also
+            # pass if every missed sample had failed.
+            worst_case = [
                 s._replace(outcome=Outcome.TIMEOUT) if s.outcome is Outcome.MISSED else s
                 for s in counted.samples
             ]
-            if clause.judge(Outage(worst).figure(clause)) is not Verdict.PASSED:
+            if clause.judge(Outage(worst_case).figure(clause)) is not Verdict.PASSED:
                 return (
                     f"{counted.missed} samples were missed, {STEADY_SECONDS:g} s or more of them in a row, and errors "
                     "may have occurred in that gap"
                 )
 
-        needed = math.ceil(1 / part - 1e-9) if part > 0 else LEAST
+        # A limit of 1 % takes 100 requests to verify. 1e-9 absorbs floating-point noise.
+        needed = math.ceil(1 / allowed_share - 1e-9) if allowed_share > 0 else LEAST
         if counted.sent < needed:
             return f"{counted.sent} requests are too few to verify it; at least {needed} are needed"
         return ""
 
+    def _has_gap_since_fault(self) -> bool:
+        """Returns whether samples were missed for `STEADY_SECONDS` in a row after the first fault began."""
+        if not self.faults:
+            return False
+        first_fault_at = min(fault.start for fault in self.faults)
+        return math.isfinite(blind(self.samples, STEADY_SECONDS, first_fault_at))
+
     def _unless_broken(self, value: Interval) -> Interval:
+        """Returns a duration, without its upper bound if the probe ended early."""
         return Interval(value.lo, math.inf) if self.broken else value

@@ -43,8 +43,11 @@ SLACK = 0.25
 
 
 class AgentTunnel:
-    """One port-forward to the agent, reopened whenever it ends. A thread moves the bytes; everything else runs in the
-    event loop that created the tunnel."""
+    """One port-forward to the agent, reopened whenever it ends. A thread moves the bytes; everything else runs in
+    the event loop that created the tunnel.
+
+    ``trouble`` says why `line` returns None, when it does.
+    """
 
     def __init__(self, connect: Callable[[], Forward]) -> None:
         self.trouble = "it is being opened"
@@ -59,6 +62,7 @@ class AgentTunnel:
         return next((line for line in self._lines if line.idle), None)
 
     def _maintain(self) -> None:
+        """Opens the tunnel, and opens it again whenever it ends. Runs in the thread."""
         with contextlib.suppress(RuntimeError):  # the loop has ended, and the probe with it
             while True:
                 try:
@@ -73,7 +77,7 @@ class AgentTunnel:
         """Moves bytes in both directions until the connection ends, and returns the reason."""
         out: deque[tuple[int, bytes]] = deque()
         lines = [Line() for _ in range(forward.lanes)]
-        ends: list[Any] = [forward, self._wake_reader]
+        readers: list[Any] = [forward, self._wake_reader]
         self._loop.call_soon_threadsafe(self._opened, lines, out)
         try:
             while forward.is_open:
@@ -86,7 +90,8 @@ class AgentTunnel:
                         return data.decode("utf-8", "replace")
                     self._loop.call_soon_threadsafe(lines[lane].data_received, data)
 
-                if not arrived and self._wake_reader in select.select(ends, [], [])[0]:
+                # Sleep until the pod sends data, or a `_Lane` has queued some and wakes this thread.
+                if not arrived and self._wake_reader in select.select(readers, [], [])[0]:
                     self._wake_reader.recv(4096)
         except Exception as error:  # noqa: BLE001 - any error of the WebSocket library ends the tunnel
             return str(error)
@@ -146,12 +151,13 @@ class PodProbeClient:
         self._tunnels: list[AgentTunnel] = []
 
     async def ask(self, nonce: str) -> Result:
+        """Has the agent send one request, and returns its result. The caller cancels this call at the timeout."""
         if not self._tunnels:
             self._tunnels = [
                 AgentTunnel(self._connect) for _ in range(math.ceil(self._rate / TUNNEL_RATE))
             ]
 
-        line = self._free()
+        line = self._idle_line()
         if line is None:
             return Result(
                 Outcome.MISSED, detail=f"no tunnel to the pod: {self._tunnels[0].trouble}"[:200]
@@ -159,26 +165,28 @@ class PodProbeClient:
 
         # The agent handles requests in order: once the ping returns, it has the command too.
         begun = clock.now()
-        before = _Ping(line)
-        after = _Ping(None)
+        ping_before = _Ping(line)
+        ping_after = _Ping(None)
         answer = line.ask(_get(self._target.errand(nonce)))
         try:
             done, _ = await asyncio.wait({answer}, timeout=self._timeout * (1 - SLACK))
             if not done:
-                after = _Ping(self._free())
+                # The timeout is near. A second ping shows whether the tunnel could still carry a response.
+                ping_after = _Ping(self._idle_line())
             return self._parse_report(nonce, await answer)
         except ConnectionError as error:
             return Result(Outcome.MISSED, detail=f"the tunnel to the pod was lost: {error}")
         except asyncio.CancelledError:
             # Timeout. Blame the service only if the command arrived early and a response could have returned.
-            if after.seen and before.seen and before.seen - begun <= self._timeout * SLACK:
+            arrived_early = ping_before.seen and ping_before.seen - begun <= self._timeout * SLACK
+            if arrived_early and ping_after.seen:
                 return Result(Outcome.TIMEOUT, detail=self._target.silence)
             return Result(
                 Outcome.MISSED,
                 detail="no answer, and the tunnel to the pod was also slow or unresponsive",
             )
 
-    def _free(self) -> Line | None:
+    def _idle_line(self) -> Line | None:
         return next((line for tunnel in self._tunnels if (line := tunnel.line())), None)
 
     def _parse_report(self, nonce: str, data: bytes) -> Result:
@@ -186,13 +194,13 @@ class PodProbeClient:
             status, _, body = read(data, "GET")
             if status != 200:  # the agent sent no request: the name did not resolve
                 return Result(Outcome.ERROR, detail=f"in the pod: {body.strip()}"[:200])
-            reply = dialled(body)
+            responses, errors = dialled(body)
         except ValueError as error:
             return Result(
                 Outcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200]
             )
 
-        return self._target.heard(nonce, *reply)
+        return self._target.heard(nonce, responses, errors)
 
 
 def _get(path: str) -> bytes:

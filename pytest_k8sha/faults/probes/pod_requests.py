@@ -45,7 +45,7 @@ UNSIGNED = "its certificate was not verified: the probe image does not trust its
 
 
 class Dialled(Protocol):
-    """One kind of target."""
+    """One kind of target of the agent: `Page` for HTTP, `Door` for TCP, and `Question` for DNS."""
 
     silence: str
     """What a timeout may mean, other than that nothing listens."""
@@ -125,8 +125,9 @@ class Door:
         if not errors:  # a response, even if empty
             return Result(Outcome.OK)
 
+        # Go's client reports, for example: Get "http://10.0.0.1:5432/NONCE": EOF
         match = re.match(rf'Get "http://[^/"]+/{nonce}": (.*)', errors[0], re.DOTALL)
-        # Another URL: a response redirected the agent.
+        # An error about another URL: the port responded with a redirect, so it is open.
         if not match and errors[0].startswith('Get "'):
             return Result(Outcome.OK)
 
@@ -137,10 +138,10 @@ class Door:
         result = _failed(why)
         if result.outcome is Outcome.TIMEOUT:
             return Result(Outcome.TIMEOUT, detail=self.silence)
-        # Any other error is the pod's own, such as a lack of free ports.
         if result.outcome is not Outcome.WRONG:
             return result
 
+        # Any other error is the pod's own, such as a lack of free ports.
         return Result(Outcome.MISSED, detail=result.detail)
 
 
@@ -160,8 +161,9 @@ class Question(Names):
         if not self._is_mine(data, nonce[:2].encode()):
             return Result(Outcome.WRONG, detail="a response to another query")
         # The response code is hidden if the server offers recursion. A response with an address has no error code.
-        if data[3:4] != HIDDEN and data[3] & 15:
-            return refusal(data[3] & 15)
+        response_code = data[3] & 0x0F
+        if data[3:4] != HIDDEN and response_code:
+            return refusal(response_code)
 
         try:
             addresses = list(self._addresses(data))
@@ -181,7 +183,7 @@ KINDS: Mapping[str, type[Page | Door | Question]] = {"http": Page, "tcp": Door, 
 
 
 def _failed(text: str) -> Result:
-    """Classifies an error message of the agent's client."""
+    """Classifies an error message of the agent's client. The outcome of an unknown one is ``WRONG``."""
     outcome = Outcome.WRONG
     if any(phrase in text for phrase in SILENT):
         outcome = Outcome.TIMEOUT

@@ -69,6 +69,7 @@ def inside(
 
 def check_askable(target: Target) -> None:
     """Raises `UsageError` for a target whose responses cannot be evaluated from a pod."""
+    # Not the override of `PodTarget`, which calls this function.
     kind_name = Target.describe(target)["kind"]
     if kind_name not in KINDS:
         schemes = [f"{kind}://…" for kind in KINDS]
@@ -106,6 +107,7 @@ class PodTarget(Target):
         return f"{super().name} from a pod of {self.cluster.name}"
 
     def describe(self) -> dict[str, Any]:
+        """Returns the target as plain data. ``asks`` is the scheme of the request that the pod sends."""
         config = super().describe()
         check_askable(self)
         return {**config, "kind": "pod", "asks": config["kind"], **access(self.cluster)}

@@ -1,6 +1,10 @@
 """Single HTTP, TCP and DNS requests of a probe, without a client library that could hide a failure.
 
 Each request has its own connection and is tried once. Nothing here counts, waits for another request, or retries.
+
+`Web`, `Port` and `Names` are the clients for HTTP, TCP and DNS. Each is built from an ``order``, the plain data of
+`pytest_k8sha.faults.probes.target.Target.describe`. Its method ``ask`` sends one request and returns a `Result`; the
+caller applies the timeout, and passes any exception to `failure`.
 """
 
 from __future__ import annotations
@@ -39,6 +43,8 @@ NONCE = "{nonce}"
 
 @dataclass
 class Result:
+    """The outcome of one request. ``instance`` is the server that responded, and ``detail`` describes a failure."""
+
     outcome: Outcome
     instance: str = ""
     detail: str = ""
@@ -130,6 +136,7 @@ class Address:
         for _ in range(100):
             self.source_index += 1
             local = "0.0.0.0", SOURCE_PORTS[self.source_index % len(SOURCE_PORTS)]  # noqa: S104 - nothing listens
+            # A port that cannot be bound is in use: try the next.
             with suppress(OSError), socket.socket() as candidate:
                 candidate.bind(local)
                 return local
@@ -141,7 +148,7 @@ class Address:
             answers = await asyncio.get_running_loop().getaddrinfo(
                 self.host, self.port, type=self.kind
             )
-            self.found = list(dict.fromkeys(str(response[4][0]) for response in answers))
+            self.found = list(dict.fromkeys(str(sockaddr[0]) for *_, sockaddr in answers))
         return self.found
 
 
@@ -180,7 +187,8 @@ async def talk(
 
 
 class Web:
-    """HTTP/1.1 with ``Connection: close``. If ``order`` has ``addresses``, the host name is not resolved."""
+    """The HTTP/1.1 client, with a new connection for each request. If ``order`` has ``addresses``, the host name is
+    not resolved."""
 
     CONNECTION = "close"
 
@@ -195,7 +203,7 @@ class Web:
         if order.get("rotate_ports"):
             self._address.source_index = secrets.randbelow(len(SOURCE_PORTS))
 
-        self._tls = _context(order) if order["kind"] == "https" else None
+        self._tls = _tls_context(order) if order["kind"] == "https" else None
         head = {
             "Host": order["host_header"],
             "User-Agent": "pytest-k8sha probe",
@@ -208,17 +216,21 @@ class Web:
             *(f"{k}: {v}" for k, v in head.items()),
         ]
         self._request = "\r\n".join([*lines, "", ""])
-        self._echo = NONCE in self._request
-        self._status = frozenset(order["status"])
+        self._must_echo_nonce = NONCE in self._request
+        self._good_statuses = frozenset(order["status"])
 
     async def ask(self, nonce: str) -> Result:
-        complete, data = await talk(self._address, self._asked(nonce), _complete, self._tls)
+        complete, data = await talk(
+            self._address, self._asked(nonce), _is_complete_response, self._tls
+        )
         return self._answered(nonce, data, complete=complete)
 
     def _asked(self, nonce: str) -> bytes:
+        """Returns the request with this nonce."""
         return self._request.replace(NONCE, nonce).encode()
 
     def _answered(self, nonce: str, data: bytes | bytearray, *, complete: bool) -> Result:
+        """Parses the bytes of a response, and returns the result."""
         if not data:
             return Result(Outcome.RESET, detail="closed without an answer")
 
@@ -231,11 +243,12 @@ class Web:
         return self._judge(nonce, status, headers, body)
 
     def _judge(self, nonce: str, status: int, headers: dict[str, str], body: str) -> Result:
+        """Checks the status, the nonce, the expected text and the instance of a response, in that order."""
         config = self._order
-        if status not in self._status:
+        if status not in self._good_statuses:
             return Result(Outcome.ERROR, detail=f"HTTP {status}")
         if (
-            self._echo
+            self._must_echo_nonce
             and nonce not in body
             and not any(nonce in value for value in headers.values())
         ):
@@ -249,7 +262,7 @@ class Web:
 
         instance = ""
         if config["instance"]:
-            instance = _instance(config["instance"], headers, body)
+            instance = _instance_of(config["instance"], headers, body)
             if not instance:
                 return Result(
                     Outcome.WRONG,
@@ -276,10 +289,14 @@ class Port:
         request = self._send.replace(NONCE, nonce).encode()
         expect = self._expect.replace(NONCE, nonce) or (nonce if NONCE in self._send else "")
         expected = expect.encode()
-        # With nothing expected, connecting is a success; if bytes were sent, any byte in response is.
-        complete, data = await talk(
-            self._address, request, lambda d: expected in d if expected else bool(d or not request)
-        )
+
+        def is_success(received: bytearray) -> bool:
+            if expected:
+                return expected in received
+            # With nothing expected, connecting is a success; if bytes were sent, any byte in response is.
+            return bool(received) or not request
+
+        complete, data = await talk(self._address, request, is_success)
         if complete:
             return Result(Outcome.OK)
         if data:
@@ -298,6 +315,7 @@ class Names:
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._address = Address(order["host"], order["port"], socket.SOCK_DGRAM)
+        # A question is the name, as labels that each start with their length, then the type and the class (1: IN).
         labels = [label.encode("idna") for label in order["question"].rstrip(".").split(".")]
         name = b"".join(bytes([len(label)]) + label for label in labels) + b"\0"
         self._type = self.TYPES[order["type"]]
@@ -318,8 +336,9 @@ class Names:
         finally:
             transport.abort()
 
-        if data[3] & 15:
-            return refusal(data[3] & 15)
+        response_code = data[3] & 0x0F
+        if response_code:
+            return refusal(response_code)
 
         try:
             addresses = list(self._addresses(data))
@@ -336,9 +355,11 @@ class Names:
 
     def _asked(self, number: bytes) -> bytes:
         """Returns the query datagram with this id."""
+        # The rest of the 12-byte header: recursion desired, one question, no records.
         return number + b"\1\0\0\1\0\0\0\0\0\0" + self._question
 
     def _is_mine(self, data: bytes, number: bytes) -> bool:
+        """Returns whether a datagram repeats the id ``number`` and the question of our query."""
         return (
             len(data) > 11
             and data[:2] == number
@@ -346,21 +367,25 @@ class Names:
         )
 
     def _addresses(self, data: bytes) -> list[str]:
+        """Returns the addresses in the answer section. Raises IndexError or ValueError if it is malformed."""
+        answer_count = int.from_bytes(data[6:8], "big")
         offset = 12 + len(self._question)
         addresses = []
-        for _ in range(int.from_bytes(data[6:8], "big")):
+        for _ in range(answer_count):
+            # Skip the record's name: labels that end with a zero byte, or with a two-byte pointer (top bits 11).
             while data[offset] & 0xC0 != 0xC0 and data[offset]:
                 offset += data[offset] + 1
-
             offset += 2 if data[offset] else 1
+
+            # Then come the type (2 bytes), the class (2), the TTL (4), the length (2) and the value.
             kind = int.from_bytes(data[offset : offset + 2], "big")
             length = int.from_bytes(data[offset + 8 : offset + 10], "big")
             value = data[offset + 10 : offset + 10 + length]
             offset += 10 + length
-            if kind == self._type:
-                addresses.append(
-                    socket.inet_ntop(socket.AF_INET if kind == 1 else socket.AF_INET6, value)
-                )
+
+            if kind == self._type:  # other records, such as a CNAME, are skipped
+                family = socket.AF_INET if kind == self.TYPES["A"] else socket.AF_INET6
+                addresses.append(socket.inet_ntop(family, value))
         return addresses
 
 
@@ -389,10 +414,10 @@ class _Datagram(asyncio.DatagramProtocol):
         if not self.answer.done():
             self.answer.cancel()
         elif not self.answer.cancelled():
-            self.answer.exception()
+            self.answer.exception()  # retrieved, so that asyncio does not log it
 
 
-def _complete(data: bytearray) -> bool:
+def _is_complete_response(data: bytearray) -> bool:
     """Whether an HTTP response is complete, for servers that leave the connection open."""
     end = data.find(b"\r\n\r\n")
     if end < 0:
@@ -405,10 +430,14 @@ def _complete(data: bytearray) -> bool:
             return value.strip().isdigit() and len(data) >= end + 4 + int(value)
         if name == b"transfer-encoding" and b"chunked" in value:
             return data.endswith(b"0\r\n\r\n")
+
+    # Without a length, only a status that has no body is complete. It follows "HTTP/1.1 ".
     return head[9:12] in {b"204", b"304"}
 
 
-def _instance(where: str, headers: Mapping[str, str], body: str) -> str:
+def _instance_of(where: str, headers: Mapping[str, str], body: str) -> str:
+    """Returns the instance that a response names at ``body``, ``header:NAME`` or ``json:FIELD.FIELD``; empty if
+    none."""
     source, _, name = where.partition(":")
     if source == "body":
         return body.strip()[:200]
@@ -424,7 +453,7 @@ def _instance(where: str, headers: Mapping[str, str], body: str) -> str:
     return str(value)
 
 
-def _context(config: Mapping[str, Any]) -> ssl.SSLContext:
+def _tls_context(config: Mapping[str, Any]) -> ssl.SSLContext:
     context = trust_store.client_context(cafile=config["ca"] or None)
     if not config["verify"]:
         context.check_hostname = False

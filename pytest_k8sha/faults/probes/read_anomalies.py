@@ -63,39 +63,48 @@ def as_bits(numbers: Iterable[int | None]) -> int:
 def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
     """Returns each anomaly with the read that shows it. One read can show several."""
     reads = sorted(history.reads, key=lambda read: read.invoked)
+    # Each of these two maps a time to the set of values that had been acknowledged, or read, by then.
     acknowledged = _before(
         (w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is Outcome.OK
     )
     returned = _before((read.settled, read.values) for read in reads)
     anomalies = []
     for read in reads:
-        written = acknowledged(read.invoked) & ~read.values
-        seen_before = returned(read.invoked) & ~read.values
-        own_writes = written if read.client == history.writer else 0
+        # The values that this read lacks, although they were acknowledged, or read, before it began.
+        lacks_written = acknowledged(read.invoked) & ~read.values
+        lacks_read = returned(read.invoked) & ~read.values
+        lacks_own = lacks_written if read.client == history.writer else 0
         final = reads[-1].values
         missing = {
-            Anomaly.STALE_READ: (written | seen_before) & final & ~own_writes,
-            Anomaly.OWN_WRITE_MISSING: own_writes,
-            Anomaly.VALUE_VANISHED: seen_before & ~final,
-            Anomaly.WRITE_LOST: written & ~final,
+            Anomaly.STALE_READ: (lacks_written | lacks_read) & final & ~lacks_own,
+            Anomaly.OWN_WRITE_MISSING: lacks_own,
+            Anomaly.VALUE_VANISHED: lacks_read & ~final,
+            Anomaly.WRITE_LOST: lacks_written & ~final,
         }
         anomalies += [(kind, read) for kind, values in missing.items() if values]
 
     if anomalies:
         return anomalies
 
+    # No read lacks a value. Look for one that has a value which it cannot have.
     sent = {
         write.seq: write.invoked for write in history.writes if write.outcome is not Outcome.FAIL
     }
     possible = as_bits(sent)
     for read in reads:
-        newest = sent.get(read.values.bit_length() - 1, 0.0)
-        if read.values & ~possible or newest > read.settled or acknowledged(newest) & ~read.values:
+        newest_sent_at = sent.get(read.values.bit_length() - 1, 0.0)
+        has_impossible_value = read.values & ~possible
+        has_future_value = newest_sent_at > read.settled
+        skips_older_write = acknowledged(newest_sent_at) & ~read.values
+        if has_impossible_value or has_future_value or skips_older_write:
             anomalies.append((Anomaly.IMPOSSIBLE_READ, read))
 
+    # The set only grows, so each read must contain every smaller one.
     by_size = sorted(reads, key=lambda read: read.values.bit_count())
     return anomalies or [
-        (Anomaly.IMPOSSIBLE_READ, b) for a, b in pairwise(by_size) if a.values & ~b.values
+        (Anomaly.IMPOSSIBLE_READ, larger)
+        for smaller, larger in pairwise(by_size)
+        if smaller.values & ~larger.values
     ]
 
 

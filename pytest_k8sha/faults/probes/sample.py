@@ -36,7 +36,10 @@ _OUTCOMES = {str(outcome): outcome for outcome in Outcome}
 
 
 class Sample(NamedTuple):
-    """One request. Times are seconds on the monotonic clock; ``sent`` and ``done`` are 0 for a missed one."""
+    """One request, with the number ``k`` in the probe's schedule.
+
+    Times are seconds on the monotonic clock; ``sent`` and ``done`` are 0 for a missed one.
+    """
 
     k: int
     scheduled: float
@@ -111,7 +114,7 @@ class SampleFile:
             if isinstance(line, list):
                 k, scheduled, sent, done, outcome, *rest = line
                 sample = Sample(k, scheduled, sent, done, _OUTCOMES[outcome], *rest[:3])
-                # With the answer itself.
+                # The rest is the nonce, the instance, the detail and, for a target with a parser, the response.
                 new.append(self._parsed(sample, rest[3]) if len(rest) == 4 else sample)
             elif "end" in line:
                 self.end = line["end"]
@@ -127,6 +130,7 @@ class SampleFile:
         return sha256(self.path.read_bytes()).hexdigest()
 
     def _parsed(self, sample: Sample, raw: Any) -> Sample:
+        """Returns a sample as the target's parser judges its response: with the instance, or as a wrong answer."""
         if self.parse is None or not sample.ok:
             return sample
 

@@ -61,6 +61,7 @@ class WithStandby:
 
 
 def asker(order: Mapping[str, Any]) -> Asker:
+    """Returns the client for a target, given as the plain data of `pytest_k8sha.faults.probes.target.Target.opened`."""
     kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {
         "http": Web,
         "https": Web,
@@ -84,7 +85,7 @@ def asker(order: Mapping[str, Any]) -> Asker:
     return kinds[order["kind"]](order)
 
 
-class _Precise(selectors.DefaultSelector):
+class _PreciseSelector(selectors.DefaultSelector):
     """The system's selector without epoll's rounding of a wait up to the next millisecond: `select` on the selector's
     own descriptor wakes to the microsecond."""
 
@@ -113,6 +114,7 @@ class Lines:
         self._thread.join()
 
     def _run(self) -> None:
+        # `close` queues an empty line to end the thread. `os.write` may write only a part.
         while rest := self._waiting.get():
             while rest:
                 rest = rest[os.write(self._out, rest) :]
@@ -134,7 +136,7 @@ class Sender:
         self.reason = ""
         """Why sending stopped; empty while it continues."""
         self._stopped = asyncio.Event()
-        self._next: asyncio.TimerHandle | None = None
+        self._timer: asyncio.TimerHandle | None = None
         self._k = 0
         """The number of the next request."""
         self._t0 = math.inf
@@ -144,7 +146,7 @@ class Sender:
         loop = asyncio.get_running_loop()
         os.set_blocking(pipe, False)
         loop.add_reader(pipe, self._read_command, pipe)
-        self._watch(os.getppid())
+        self._watch_parent(os.getppid())
         self._t0 = clock.now() + HEAD_START
         self._out.write(
             {
@@ -155,7 +157,7 @@ class Sender:
                 "pid": os.getpid(),
             }
         )
-        self._arm()
+        self._schedule_tick()
         await self._stopped.wait()
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._timeout + 1)
@@ -163,6 +165,7 @@ class Sender:
         self._out.write({"end": self.reason, "at": clock.now()})
 
     def _read_command(self, pipe: int) -> None:
+        """Stops sending when the pipe is readable: the parent wrote to it, or it was closed because the parent died."""
         try:
             command = os.read(pipe, 64)
         except BlockingIOError:
@@ -170,32 +173,33 @@ class Sender:
         asyncio.get_running_loop().remove_reader(pipe)
         self._end("stopped" if command else OWNER_GONE)
 
-    def _watch(self, owner: int) -> None:
+    def _watch_parent(self, owner: int) -> None:
         """Polls the parent's pid, because a process that the parent forked may keep the pipe open after it dies."""
         if os.getppid() != owner:
             self._end(OWNER_GONE)
         elif not self.reason:
-            asyncio.get_running_loop().call_later(1.0, self._watch, owner)
+            asyncio.get_running_loop().call_later(1.0, self._watch_parent, owner)
 
     def _end(self, reason: str) -> None:
         self.reason = self.reason or reason
-        if self._next:
-            self._next.cancel()
+        if self._timer:
+            self._timer.cancel()
         if not self._stopped.is_set():
             self._skip_overdue(clock.now())  # it may have woken only now
 
         self._stopped.set()
 
-    def _arm(self) -> None:
+    def _schedule_tick(self) -> None:
         loop = asyncio.get_running_loop()
         # The event loop also uses the monotonic clock, but only `core.clock` may read it.
-        self._next = loop.call_at(loop.time() + max(0.0, self._due - clock.now()), self._tick)
+        self._timer = loop.call_at(loop.time() + max(0.0, self._due - clock.now()), self._tick)
 
     @property
     def _due(self) -> float:
         return self._t0 + self._k * self._period
 
     def _tick(self) -> None:
+        """Starts the request that is due, without waiting for it, and schedules the next."""
         now = clock.now()
         self._skip_overdue(now)
         if self._due <= now:
@@ -204,7 +208,7 @@ class Sender:
             task.add_done_callback(self._tasks.discard)
             self._k += 1
 
-        self._arm()
+        self._schedule_tick()
 
     def _skip_overdue(self, now: float) -> None:
         """Records the requests that this process woke too late for as missed."""
@@ -218,6 +222,7 @@ class Sender:
         )
 
     async def _sample(self, k: int, scheduled: float) -> None:
+        """Sends request ``k``, and writes its sample. If this process was late, the sample is missed and not failed."""
         nonce = secrets.token_hex(6)
         sent = clock.now()
         if sent - scheduled > self._period / 2:
@@ -231,12 +236,10 @@ class Sender:
             result = failure(error)
 
         done = clock.now()
-        if result.outcome is Outcome.TIMEOUT and done - sent - self._timeout > self._max_lateness:
+        lateness = done - sent - self._timeout
+        if result.outcome is Outcome.TIMEOUT and lateness > self._max_lateness:
             # This process woke late, and the response may have been waiting.
-            result = Result(
-                Outcome.MISSED,
-                detail=f"{(done - sent - self._timeout) * 1000:.1f} ms late to time out",
-            )
+            result = Result(Outcome.MISSED, detail=f"{lateness * 1000:.1f} ms late to time out")
 
         if result.outcome is Outcome.MISSED:
             self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", result.detail])
@@ -247,6 +250,7 @@ class Sender:
 
 
 def main(order_file: str, pipe: str) -> int:
+    """Runs the probe that the JSON file ``order_file`` describes, until the file descriptor ``pipe`` is readable."""
     config = json.loads(Path(order_file).read_text())
     target = config["target"]
     processes.raise_priority()
@@ -266,7 +270,9 @@ def main(order_file: str, pipe: str) -> int:
         lines.close()
         return sender.reason
 
-    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(_Precise())) as runner:
+    with asyncio.Runner(
+        loop_factory=lambda: asyncio.SelectorEventLoop(_PreciseSelector())
+    ) as runner:
         reason = runner.run(probe())
 
     if reason == OWNER_GONE:

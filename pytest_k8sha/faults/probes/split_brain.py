@@ -51,6 +51,7 @@ def find_split_brain(
     """The writes of the latest term so far, one for each member."""
     position = 0
     for write in sorted(writes, key=lambda earlier: earlier.invoked):
+        # Take in the writes that were acknowledged before this one was sent.
         while position < len(acknowledged) and acknowledged[position].settled < write.invoked:
             earlier = acknowledged[position]
             position += 1
@@ -83,16 +84,18 @@ def writer_terms(writes: Iterable[AcknowledgedWrite]) -> list[Turn]:
     Each is as long as possible: it lasts until the first acknowledgement by another writer, whose write must have taken
     effect by then.
     """
-    left = sorted(writes, key=lambda write: write.settled)
+    unexplained = sorted(writes, key=lambda write: write.settled)
     terms: list[Turn] = []
-    while left:
-        first = left[0]
-        foreign = (write.settled for write in left if write.member != first.member)
-        end = min(foreign, default=float("inf"))
+    while unexplained:
+        first = unexplained[0]
+        other_acknowledgements = (
+            write.settled for write in unexplained if write.member != first.member
+        )
+        end = min(other_acknowledgements, default=float("inf"))
         own_writes = [
-            write for write in left if write.member == first.member and write.invoked <= end
+            write for write in unexplained if write.member == first.member and write.invoked <= end
         ]
         terms.append(Turn(first.member, first, max(own_writes, key=lambda write: write.invoked)))
         explained = set(map(id, own_writes))
-        left = [write for write in left if id(write) not in explained]
+        unexplained = [write for write in unexplained if id(write) not in explained]
     return terms

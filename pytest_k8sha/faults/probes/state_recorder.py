@@ -31,7 +31,8 @@ FINAL_POLL_TIMEOUT = 10.0
 
 @dataclass(frozen=True)
 class PodState:
-    """The recorded state of a pod. ``leaving`` means that it is terminating."""
+    """The recorded state of a pod. ``leaving`` means that it is terminating, and ``trouble`` says why it is not
+    running."""
 
     uid: str
     namespace: str
@@ -72,6 +73,7 @@ def trouble(pod: Mapping[str, Any]) -> str:
         *(status.get("containerStatuses") or []),
     ]:
         waiting = (container.get("state") or {}).get("waiting") or {}
+        # These two reasons are part of every normal start.
         if waiting.get("reason") and waiting["reason"] not in {
             "ContainerCreating",
             "PodInitializing",
@@ -86,8 +88,11 @@ def trouble(pod: Mapping[str, Any]) -> str:
 
 @dataclass(frozen=True)
 class ClusterState:
-    """The state at one time. ``serving`` holds, for each Service (namespace and name), the uids of the ready pods in
-    its EndpointSlices; ``nodes`` whether each node is Ready, ``tainted`` the keys of its NoExecute taints."""
+    """The result of one poll, which began at ``asked`` and ended at ``answered`` on the monotonic clock.
+
+    ``pods`` is keyed by uid. ``serving`` holds, for each Service (namespace and name), the uids of the ready pods in
+    its EndpointSlices; ``nodes`` whether each node is Ready, and ``tainted`` the keys of its NoExecute taints.
+    """
 
     asked: float
     answered: float
@@ -128,6 +133,7 @@ class StateRecorder(Poller):
 
     @property
     def frames(self) -> list[ClusterState]:
+        """All states so far, the oldest first."""
         return list(self._states)
 
     @property

@@ -66,10 +66,11 @@ class SteadyQuery(MetricsServer):
         client = self.connect()
         title = " ".join(self.query.split())
         try:
+            # The first evaluation only finds the labels of the result.
             labels = {label for sample in client.evaluate(self.query) for label in sample.labels}
             limit = self.max_age if since is None else min(self.max_age, clock.now() - since)
             age = client.data_age(self.query, labels)
-            # again, so that the values are no older than that age.
+            # Evaluate again, so that the values are no older than that age.
             samples = client.evaluate(self.query)
         except Inconclusive as error:
             return None, f"{title}: {error}"
@@ -86,8 +87,12 @@ class SteadyQuery(MetricsServer):
 
         match = _EXPECTATION.fullmatch(self.expect)
         assert match  # noqa: S101 - checked by the validator
+        relation, number = match.groups()
+        compare = _COMPARISONS[relation]
+
+        # A series that misses the expectation decides, even if another one is not a number.
         for sample in samples:
-            if isfinite(sample.value) and not _COMPARISONS[match[1]](sample.value, float(match[2])):
+            if isfinite(sample.value) and not compare(sample.value, float(number)):
                 return False, f"{title} is {_describe(sample)}, not {self.expect}"
 
         undefined = next((sample for sample in samples if not isfinite(sample.value)), None)

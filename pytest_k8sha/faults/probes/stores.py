@@ -66,6 +66,7 @@ class ConfigMapStore:
         except ApiError as error:
             return outcome_of_status(error.status)
         except TransportError as error:
+            # Without a connection nothing was sent. After any other error the write may have been applied.
             if error.kind == "refused":
                 return Outcome.FAIL
             return Outcome.INFO
@@ -81,7 +82,8 @@ class ConfigMapStore:
 
 
 class FileStore:
-    """One line per write, appended to a file in a running pod and synced. The pod needs ``sh`` and ``sync``."""
+    """A store that appends one line for each write to a file in a running pod, and syncs it. The pod needs ``sh``
+    and ``sync``."""
 
     def __init__(
         self,
@@ -118,7 +120,8 @@ class FileStore:
                 f"{self._path} in pod {self._namespace}/{self._pod} cannot be read: {done.stderr[:500]}"
             )
 
-        return [_record(*line.partition(" ")[::2]) for line in done.stdout.splitlines()]
+        lines = [line.partition(" ") for line in done.stdout.splitlines()]
+        return [_record(number, text) for number, _, text in lines]
 
     def _run(self, timeout: float, script: str, *arguments: str) -> Executed:
         command = ["sh", "-c", script, "ledger", self._path, *arguments]
@@ -133,8 +136,11 @@ class FileStore:
 
 
 class HttpStore:
-    """``PUT URL/NUMBER`` stores a payload (2xx). ``GET URL`` returns a JSON object of base64 payloads by number, or a
-    list of ``[NUMBER, PAYLOAD]``; only the list can reveal duplicates."""
+    """A store behind an HTTP service.
+
+    ``PUT URL/NUMBER`` stores a payload (2xx). ``GET URL`` returns a JSON object of base64 payloads by number, or a
+    list of ``[NUMBER, PAYLOAD]``; only the list can reveal duplicates.
+    """
 
     def __init__(self, url: str, *, timeout: float = TIMEOUT) -> None:
         self._url = http_request.checked(url).rstrip("/")
@@ -202,7 +208,7 @@ class Sql(Protocol):
 
 
 class SqlStore:
-    """One row per write. The table has no key, so that duplicates are stored and detected.
+    """A store that inserts one row per write. The table has no key, so that duplicates are stored and detected.
 
     ``returning`` is an expression that the database returns for each write; ``returned`` holds the values by number.
     """
@@ -220,6 +226,7 @@ class SqlStore:
         self.returned: dict[int, str] = {}
 
     def prepare(self) -> None:
+        """Creates the table unless it exists."""
         self._sql(
             f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)"
         )

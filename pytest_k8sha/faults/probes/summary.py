@@ -103,9 +103,9 @@ def summary(
     reached = max(ends, default=began)
 
     outcomes = {str(outcome): count for outcome, count in outage.outcomes.most_common()}
-    faults = [_fault(fault, began) for fault in outage.faults]
+    faults = [_fault_data(fault, began) for fault in outage.faults]
     longest_first = sorted(outage.windows, key=lambda window: -window.duration.lo)
-    windows = [_window(window, began) for window in longest_first[:WINDOWS_KEPT]]
+    windows = [_window_data(window, began) for window in longest_first[:WINDOWS_KEPT]]
 
     return {
         "subject": subject,
@@ -122,7 +122,7 @@ def summary(
         "windows": windows,
         "windows_all": len(outage.windows),
         "figures": _figures(outage),
-        "objective": [_clause(judgement) for judgement in judgements],
+        "objective": [_clause_data(judgement) for judgement in judgements],
         "strip": _strip(outage.samples, began, reached, 1 / probe.rate),
         "file": str(probe.path) if probe.path else "",
         "digest": probe.digest,
@@ -136,7 +136,7 @@ def _since(began: float, moment: float | None) -> float | None:
     return round(moment - began, 4)
 
 
-def _fault(fault: Fault, began: float) -> dict[str, Any]:
+def _fault_data(fault: Fault, began: float) -> dict[str, Any]:
     return {
         "name": fault.name,
         "start": _since(began, fault.start),
@@ -145,7 +145,7 @@ def _fault(fault: Fault, began: float) -> dict[str, Any]:
     }
 
 
-def _window(window: Window, began: float) -> dict[str, Any]:
+def _window_data(window: Window, began: float) -> dict[str, Any]:
     description = f"{window.words}: {window.detail}" if window.detail else window.words
     return {
         "start": [_since(began, window.start.lo), _since(began, window.start.hi)],
@@ -170,7 +170,7 @@ def _figures(outage: Outage) -> dict[str, Any]:
     return figures
 
 
-def _clause(judgement: Judgement) -> dict[str, Any]:
+def _clause_data(judgement: Judgement) -> dict[str, Any]:
     return {
         "text": judgement.clause.text,
         "figure": judgement.clause.figure,
@@ -217,6 +217,7 @@ def _strip(
 
 
 def _describe_outages(outage: Outage) -> str:
+    """Returns a text such as "200 requests, 3 failed, one window (3 refused)"."""
     windows = outage.windows
     parts = [f"{outage.sent} requests, {outage.failed} failed"]
     since = outage.counted
@@ -231,7 +232,8 @@ def _describe_outages(outage: Outage) -> str:
             if len(windows) > 1
             else "one window"
         )
-        parts.append(f"{shown} ({worst.words}{f': {worst.detail}' if worst.detail else ''})")
+        failures = f"{worst.words}: {worst.detail}" if worst.detail else worst.words
+        parts.append(f"{shown} ({failures})")
     return ", ".join(parts)
 
 

@@ -66,7 +66,7 @@ class Target:
     """Whether an agent sends the requests for the probe. Latencies then include the round trip to the agent."""
 
     def __post_init__(self) -> None:
-        self.describe()
+        self.describe()  # raises for an invalid target
 
     @property
     def name(self) -> str:

@@ -26,7 +26,7 @@ TIMEOUT = 2.0
 
 @dataclass(frozen=True)
 class Certificate:
-    """A server's certificate: its subject, validity period and host names."""
+    """A server's certificate: its subject, its validity from ``begins`` to ``ends``, and its host ``names``."""
 
     subject: str
     begins: datetime
@@ -61,7 +61,8 @@ class Certificate:
     def is_for(self, host: str) -> bool:
         """Whether the certificate is valid for a host, by its subject alternative names only (RFC 9525, section 6.3: a
         wildcard matches one label). Every certificate matches the host ``""``."""
-        host, parent_domain = host.lower(), host.lower().partition(".")[2]
+        host = host.lower()
+        _, _, parent_domain = host.partition(".")
         return not host or any(name.lower() in {host, f"*.{parent_domain}"} for name in self.names)
 
 

@@ -1,8 +1,8 @@
-"""Traffic to the Services of workloads during a trial: one open-loop probe each, checked against the trial's objective.
+"""Sends requests to the Services of workloads during an experiment: one probe each, checked against an objective.
 
-This machine sends requests to a Service's load balancer, or else to its node port on a node that the trial does not
-affect. A Service with neither gets a temporary NodePort copy. So does a Service whose node port routes only to local
-pods, because the trial might not affect those. The cluster's own rules choose the pod, as for any client.
+This machine sends requests to a Service's load balancer, or else to its node port on a node that the experiment does
+not affect. A Service with neither gets a temporary NodePort copy. So does a Service whose node port routes only to
+local pods, because the experiment might not affect those. The cluster's own rules choose the pod, as for any client.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ MAX_PARALLEL_STARTS = 8
 """The number of probes that start concurrently, so that a slow frontend does not delay the others."""
 
 RECOVERY_TIMEOUT = 60.0
-"""Seconds for the frontends to recover after the trial, so that their last outages have an end."""
+"""Seconds for the frontends to recover after the experiment, so that their last outages have an end."""
 
 NO_FRONT = "no Service with an address and a TCP port selects its pods, so it got no requests"
 
 
 class Traffic:
-    """Probes Services from `__enter__` to `__exit__`. ``avoid`` lists the nodes that the trial affects."""
+    """Probes Services from `__enter__` to `__exit__`. ``avoid`` lists the nodes that the experiment affects."""
 
     def __init__(
         self,
@@ -61,6 +61,7 @@ class Traffic:
     def __enter__(self) -> Self:
         nodes = self._cluster.resource("v1", "Node").list() if self._frontends else []
         with self._stack as stack:
+            # The probes start in parallel, so each gets an ExitStack of its own.
             stacks = [(frontend, stack.enter_context(ExitStack())) for frontend in self._frontends]
             with ThreadPoolExecutor(MAX_PARALLEL_STARTS) as pool:
                 futures = [
@@ -130,9 +131,9 @@ class Traffic:
                 )
                 continue
 
-            for reason in fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[
-                1
-            ]:
+            objective_text = self._threshold.objective_text
+            _, unmeasurable = fitting(objective_text, frontend.rate, frontend.timeout)
+            for reason in unmeasurable:
                 judge.inconclusive(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
 
         for frontend, probe in self.probes:
@@ -171,11 +172,10 @@ class Traffic:
         deletes the objects created for it."""
         cluster = self._cluster
         try:
-            entry = (
-                frontend.entry
-                if leads_to_all(frontend.service)
-                else {**frontend.entry, "nodePort": None}
-            )
+            entry = frontend.entry
+            if not leads_to_all(frontend.service):
+                # Its own node port may never reach the affected pods.
+                entry = {**entry, "nodePort": None}
             address = address_of(cluster, frontend.service, nodes, self._avoid, entry)
             if address is None:
                 port = stack.enter_context(node_port(cluster, frontend.service, frontend.entry))
@@ -183,8 +183,10 @@ class Traffic:
             if address is None:
                 return f"{frontend} cannot be reached from this machine: no unaffected node has an address"
 
-            probed, rate, timeout = target(frontend.at(*address)), frontend.rate, frontend.timeout
-            objective = fitting(self._threshold.objective_text, rate, timeout)[0]
+            probed = target(frontend.at(*address))
+            rate = frontend.rate
+            timeout = frontend.timeout
+            objective, _ = fitting(self._threshold.objective_text, rate, timeout)
             probe = stack.enter_context(
                 availability(
                     probed,

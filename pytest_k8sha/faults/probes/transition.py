@@ -38,6 +38,7 @@ class ObservedTransition:
 
 
 def lost_node_tolerations(seconds: int) -> list[dict[str, Any]]:
+    """Returns the tolerations with which a pod is evicted ``seconds`` after its node is tainted as lost."""
     keys = "node.kubernetes.io/not-ready", UNREACHABLE
     return [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
@@ -50,6 +51,7 @@ def toleration(pod: dict[str, Any]) -> float | None:
     (``tolerations.GetMinTolerationTime`` of the taint eviction controller)."""
     taint = {"key": UNREACHABLE, "effect": "NoExecute"}
     entries = (pod.get("spec") or {}).get("tolerations") or []
+    # A toleration without a key is valid only with the operator Exists.
     valid = [entry for entry in entries if entry.get("key") or entry.get("operator") == "Exists"]
     seconds = [entry.get("tolerationSeconds") for entry in valid if tolerates(entry, taint)]
     if not seconds:

@@ -67,7 +67,7 @@ class VolumeStore:
             if self._session is None:
                 pod = next(filter(is_serving, self.pods()), None)
                 if pod is None:
-                    return Outcome.FAIL
+                    return Outcome.FAIL  # nothing was sent
 
                 command = ["sh", "-c", _APPEND, "sh", _FILE]
                 self._session = ExecSession(
@@ -88,11 +88,15 @@ class VolumeStore:
         return Outcome.OK if code == b"0" else Outcome.INFO
 
     def read(self) -> list[Record]:
-        """Raises `Inconclusive` if no pod can read the volume."""
+        """Returns the records on the volume.
+
+        Raises `Inconclusive` if no pod can read the volume.
+        """
         pod = next(filter(is_serving, self.pods()), None)
         if pod is None:
             raise Inconclusive(f"no ready pod has the volume of {self}")
 
+        # A missing file is an empty store, but only if the volume itself can be listed.
         command = [
             "sh",
             "-c",
@@ -148,9 +152,8 @@ def volume_store(
     if the pod does not start.
     """
     for volume in cluster.resource("v1", "PersistentVolume").list():
-        if volume["spec"].get("storageClassName") == storage_class and not volume["spec"].get(
-            "claimRef"
-        ):
+        is_of_class = volume["spec"].get("storageClassName") == storage_class
+        if is_of_class and not volume["spec"].get("claimRef"):
             raise NotEvaluated(
                 f"a test claim would take the existing PersistentVolume {name_of(volume)}"
             )
@@ -179,7 +182,8 @@ def volume_store(
                 f"no pod started on {node}: {store.events() or error.last}"
             ),
         )
-        # A ReplicaSet applies a new template only to new pods.
+
+        # The replacement must start on another node. A ReplicaSet applies a new template only to new pods.
         template = {"spec": {"affinity": _affinity("NotIn", node)}}
         replica_sets.patch(store.name, {"spec": {"template": template}}, namespace)
         yield store

@@ -68,14 +68,14 @@ def course(samples: Sequence[Sample]) -> Course:
     answered = sorted(
         (s for s in samples if s.outcome is not Outcome.MISSED), key=lambda s: (s.sent, s.k)
     )
-    good = [s for s in answered if s.outcome is Outcome.OK]
+    successes = [s for s in answered if s.outcome is Outcome.OK]
     # For each success: the earliest end of any that was sent after it.
-    earliest = list(accumulate((s.done for s in reversed(good)), min))[::-1]
-    sent = [s.sent for s in good]
+    earliest = list(accumulate((s.done for s in reversed(successes)), min))[::-1]
+    sent = [s.sent for s in successes]
 
     def answered_after(moment: float) -> float:
         index = bisect_right(sent, moment)
-        return earliest[index] if index < len(good) else math.inf
+        return earliest[index] if index < len(successes) else math.inf
 
     windows: list[Window] = []
     last_ok = -math.inf
@@ -88,10 +88,12 @@ def course(samples: Sequence[Sample]) -> Course:
 
     longest = max((w.duration.lo for w in windows), default=0.0)
     total = sum(w.duration.lo for w in windows)
-    if not good or any(not w.duration.bounded for w in windows):
+    if not successes or any(not w.duration.bounded for w in windows):
         return Course(tuple(windows), Interval(longest, math.inf), Interval(total, math.inf))
 
     gaps = list(_gaps(samples, sent, earliest))
+    # Downtime is at least what the windows show. At most, it also fills the longest span between two successes, and
+    # the gaps of missed samples.
     resolution = max(
         (after - start for start, after in zip(sent, earliest[1:], strict=False)), default=0.0
     )
@@ -105,6 +107,7 @@ def course(samples: Sequence[Sample]) -> Course:
 
 
 def _window(run: Sequence[Sample], last_ok: float, first_ok: float) -> Window:
+    """Returns the window of a run of failures, between a success sent at ``last_ok`` and one done at ``first_ok``."""
     first = min(run, key=lambda s: s.done)
     last = run[-1].sent
     return Window(
@@ -122,16 +125,17 @@ def _gaps(
 ) -> Iterator[tuple[float, float]]:
     """Yields the spans between two successes in which samples were missed for `BLIND` seconds or more. Missed samples
     after the last success always count; if they last that long, the span is unbounded."""
+    # The times of the missed samples, by the index of the next success.
     missed: dict[int, list[float]] = {}
     for sample in samples:
         if sample.outcome is Outcome.MISSED:
             missed.setdefault(bisect_right(sent, sample.scheduled), []).append(sample.scheduled)
 
     for index, moments in missed.items():
-        long = max(moments) - min(moments) >= BLIND
+        is_long = max(moments) - min(moments) >= BLIND
         if index == len(sent):
-            yield sent[-1], math.inf if long else max(moments)
-        elif long:
+            yield sent[-1], math.inf if is_long else max(moments)
+        elif is_long:
             yield sent[index - 1] if index else -math.inf, earliest[index]
 
 
@@ -157,7 +161,8 @@ def blind(
     sent = sorted(s.sent for s in samples if s.outcome is not Outcome.MISSED)
     for moment in sorted(missed, reverse=True):
         index = bisect_right(sent, moment)
-        before = max(since, sent[index - 1]) if index else since
-        if (sent[index] if index < len(sent) else moment) - before >= least:
+        gap_start = max(since, sent[index - 1]) if index else since
+        gap_end = sent[index] if index < len(sent) else moment
+        if gap_end - gap_start >= least:
             return moment
     return -math.inf

@@ -55,8 +55,8 @@ class LedgerWriter:
         self._period = 1.0 / rate
         self._size = size
         self._stop = threading.Event()
-        self._turn = threading.Lock()
-        self._number = 0
+        self._slot_lock = threading.Lock()
+        self._next_slot = 0
         self._began = 0.0
         self._failure: BaseException | None = None
         self.missed = 0
@@ -101,19 +101,20 @@ class LedgerWriter:
         return Outage([*samples, *missed], tuple(faults), began=began)
 
     def _work(self) -> None:
+        """Takes the next slot of the schedule and writes in it, until the writer stops. Runs in each thread."""
         while not self._stop.is_set():
-            with self._turn:  # only one thread at a time waits for the next slot
-                due = self._began + self._number * self._period
+            with self._slot_lock:  # only one thread at a time waits for the next slot
+                due = self._began + self._next_slot * self._period
                 late = clock.now() - due
                 if late >= self._period:  # every thread was busy: skip the missed slots
                     self.missed += int(late / self._period)
-                    self._number += int(late / self._period)
+                    self._next_slot += int(late / self._period)
                 elif self._stop.wait(max(0.0, -late)):
                     return
-                self._number += 1
+                self._next_slot += 1
 
             try:
-                # The outcome stays *info*.
+                # If the store raises a `K8shaError`, the outcome stays *info*.
                 with self.ledger.write("x" * self._size) as attempt, suppress(K8shaError):
                     attempt.outcome = self.store.write(attempt.seq, attempt.payload)
             except BaseException as error:  # noqa: BLE001 - `__exit__` reports it; a thread cannot raise it

@@ -1,4 +1,14 @@
-"""Runs kustomize and helm on local files. Their error output may quote a Secret, so it is never shown."""
+"""Renders kustomizations and Helm charts into manifests, by running kustomize or helm on local files.
+
+A `Package` is what is on the disk. A `Release` is how a controller, such as Flux or Argo CD, deploys it. `attempt`
+renders a package with the settings of a release.
+
+A failure counts against the package only if nothing else explains it. So after a failure the program must render an
+empty package, which shows that it works. A kustomization is also left undecided if its files may be changed before
+they are deployed, as a template or an encrypted file is.
+
+The error output of both programs may quote a Secret, so it is never shown.
+"""
 
 from __future__ import annotations
 
@@ -30,10 +40,16 @@ _OFFLINE = {
     "KUBERNETES_MASTER": "none://none",
     "GIT_ALLOW_PROTOCOL": "none",
 }
-"""Some distributions of kubectl ask the default server for its version, whatever the subcommand."""
+"""The environment that keeps a renderer away from clusters and Git remotes. Some distributions of kubectl ask the
+default server for its version, whatever the subcommand."""
 _TEMPLATE = re.compile(r"(?m)^[^#\n\"']*(?:\{\{|\{%)|^\s*\$\{?\w+\}?\s*$")
 """Matches an unquoted expression of a template engine, and a variable that stands for whole lines."""
+_BLOCK_SCALAR = re.compile(r"(?m)^( *)\S.*[|>][-+\d]* *\n(?:\1 .*\n| *\n)*")
+"""Matches a line such as ``rules.yaml: |-`` with the indented text below it."""
 _ENCRYPTED = b"\0GITCRYPT"
+"""The first bytes of a file that git-crypt has encrypted."""
+_MAX_RELEASE_NAME = 53
+"""helm refuses a longer name."""
 
 
 class OptionalFile(str):
@@ -44,10 +60,17 @@ class OptionalFile(str):
 
 @dataclass(frozen=True)
 class Release:
-    """How a folder is deployed. ``path`` is relative to the root of the repository, and None if it is in another one.
-    ``namespace`` is for objects without one, and ``overlay`` has the fields of a kustomization that are applied last.
-    ``values`` are the values of a chart, lowest precedence first: mappings, or files relative to the chart.
-    ``builds_folders`` means that its controller also runs kustomize on a folder without a kustomization file."""
+    """How a controller, such as Flux or Argo CD, deploys a folder.
+
+    - ``path`` is relative to the root of the repository, and None if the folder is in another one.
+    - ``namespace`` is for objects without one, and ``name`` is the name of a Helm release.
+    - ``overlay`` has the fields of a kustomization that are applied last.
+    - ``values`` are the values of a chart, lowest precedence first: mappings, or files relative to the chart.
+    - ``variables`` are substituted for ``${NAME}``; None if the controller substitutes nothing.
+    - ``recursive`` means that the subfolders of a plain folder are deployed too.
+    - ``obstacle`` says why the linter cannot reproduce the release; empty if it can.
+    - ``builds_folders`` means that the controller also runs kustomize on a folder without a kustomization file.
+    """
 
     path: str | None = None
     namespace: str = ""
@@ -83,7 +106,8 @@ def explanation(outcome: RenderResult) -> str:
 
 
 def attempt(package: Package, folder: Path, release: Release) -> RenderResult:
-    """Renders a package, or finds out whether it is broken."""
+    """Renders a package, or finds out whether it is broken. The result has the command with which a user can render
+    it."""
     from pytest_k8sha.core import temporary
 
     is_chart = package.file.name == CHART
@@ -92,30 +116,32 @@ def attempt(package: Package, folder: Path, release: Release) -> RenderResult:
     elif package.obstacle or release.obstacle:
         outcome = RenderResult(Status.NOT_CHECKED, package.obstacle or release.obstacle)
     else:
+        renderer = _render_chart if is_chart else _render_kustomization
         try:
             with temporary.folder() as scratch:
-                outcome = (_chart if is_chart else _kustomization)(
-                    package, folder, release, scratch
-                )
+                outcome = renderer(package, folder, release, scratch)
         except NoResultError as error:
             outcome = RenderResult(Status.NOT_CHECKED, str(error))
 
     if outcome.status is Status.REFUSED and not is_chart:
         doubt = _other_cause(package, release)
-        outcome = RenderResult(Status.UNDECIDED, doubt) if doubt else outcome
+        if doubt:
+            outcome = RenderResult(Status.UNDECIDED, doubt)
 
     template = "helm template {} {}" if is_chart else "kubectl kustomize {} {}"
-    return replace(
-        outcome,
-        command=commands.command(template, commands.Options(sorted(package.options)), folder),
-    )
+    command = commands.command(template, commands.Options(sorted(package.options)), folder)
+    return replace(outcome, command=command)
 
 
-def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> RenderResult:
+def _render_chart(package: Package, folder: Path, release: Release, scratch: Path) -> RenderResult:
+    """Renders a chart with the values of its release. Raises `NoResultError` if helm does not work."""
     from pytest_k8sha.rules.lint.charts.diagnosis import Chart  # it imports tarfile
 
     helm = partial(_helm, package, release, scratch)
     is_deployed = release.path is not None
+
+    # The chart may get values that the linter does not see: from substituted variables, from an override file of
+    # Argo CD, or from a parent chart.
     if is_deployed:
         has_variables = release.variables is not None and "${" in repr(release.values)
         has_other_values = has_variables or any(folder.glob(".argocd-source*.yaml"))
@@ -131,6 +157,7 @@ def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> R
     outcome = Chart(folder, values, helm, scratch, is_deployed, has_other_values).render()
 
     if outcome.status is not Status.RENDERED:
+        # Blame the chart only if helm renders an empty one with the same options.
         control = scratch / "control"
         control.mkdir()
         (control / CHART).write_text("apiVersion: v2\nname: control\nversion: 1.0.0\n")
@@ -147,19 +174,21 @@ def _helm(
     values: Sequence[Mapping[str, Any] | str],
     validate: bool,  # noqa: FBT001
 ) -> Completed:
-    """Renders ``chart``, which is the package or a copy of it. Validation downloads what a schema refers to."""
+    """Runs ``helm template`` on ``chart``, which is the package or a copy of it.
+
+    ``validate`` checks the values against the chart's schema, for which helm downloads what the schema refers to.
+    """
     files = []
     for number, layer in enumerate(values):
         if isinstance(layer, str):
             files.append(real_path(package.folder / layer))
         else:
-            files.append(scratch / f"{number}.json")
-            files[-1].write_text(json.dumps(layer, ensure_ascii=False), "utf-8", errors="replace")
+            generated = scratch / f"{number}.json"
+            generated.write_text(json.dumps(layer, ensure_ascii=False), "utf-8", errors="replace")
+            files.append(generated)
 
-    name = (
-        re.sub(r"[^a-z0-9]+", "-", (release.name or package.chart_name).lower())[:53].strip("-")
-        or "release"
-    )
+    name = _valid_release_name(release.name or package.chart_name)
+    # Charts ask .Capabilities.APIVersions for either form: "apps/v1" or "apps/v1/Deployment".
     kinds = ",".join(f"{version},{version}/{kind}" for kind, version in SERVED.items())
     # helm reads the option as CSV.
     quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]
@@ -174,9 +203,20 @@ def _helm(
     )
 
 
-def _kustomization(package: Package, folder: Path, release: Release, scratch: Path) -> RenderResult:
+def _valid_release_name(name: str) -> str:
+    """Returns a name that helm accepts, such as ``my-chart`` for ``My_Chart``."""
+    dashed = re.sub(r"[^a-z0-9]+", "-", name.lower())
+    return dashed[:_MAX_RELEASE_NAME].strip("-") or "release"
+
+
+def _render_kustomization(
+    package: Package, folder: Path, release: Release, scratch: Path
+) -> RenderResult:
+    """Builds a kustomization with the overlay of its release. Raises `NoResultError` if kustomize does not work."""
     target = real_path(folder)
-    if release.overlay or package.file == folder:
+    is_plain_folder = package.file == folder
+    if release.overlay or is_plain_folder:
+        # Build a generated kustomization in the scratch folder, which refers to the package by relative paths.
         overlay = {"resources": ["."], **release.overlay}
         for key in overlay.keys() & {"resources", "components"}:
             overlay[key] = [
@@ -192,7 +232,8 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
     if not done.code:
         return RenderResult(Status.RENDERED, text=done.stdout)
 
-    # An older release would refuse valid fields. It does not know sortOptions.
+    # Blame the package only if kustomize builds an empty one. A version before 5.0 would refuse valid fields of the
+    # package; it refuses sortOptions here too.
     (scratch / "kustomization.yaml").write_text(
         "resources: []\nnamePrefix: a\nsortOptions: {order: fifo}\n"
     )
@@ -203,17 +244,17 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
 
 
 def _kustomize(folder: Path) -> Completed:
-    options = commands.options(load_restrictor="LoadRestrictionsNone")  # as Flux does
-    return _run(
-        [
-            commands.argv(line, options, folder)
-            for line in ("kustomize build {} {}", "kubectl kustomize {} {}")
-        ]
-    )
+    """Builds a folder with kustomize, or else with the one in kubectl."""
+    # As in Flux, a kustomization may read files outside of its folder.
+    options = commands.options(load_restrictor="LoadRestrictionsNone")
+    standalone = commands.argv("kustomize build {} {}", options, folder)
+    in_kubectl = commands.argv("kubectl kustomize {} {}", options, folder)
+    return _run([standalone, in_kubectl])
 
 
 def _other_cause(package: Package, release: Release) -> str:
     """Returns why a kustomization that kustomize refuses may still be deployed; empty if nothing suggests that."""
+    # The folder has no kustomization file, so the linter chose its resources.
     is_listed_by_linter = package.file == package.folder
     if is_listed_by_linter and (_may_ignore_files(package) or not release.builds_folders):
         return "kustomize does not build it, but its release may read other files"
@@ -242,10 +283,9 @@ def _may_ignore_files(package: Package) -> bool:
 
 
 def _is_template(file: Path) -> bool:
-    """A block of text, such as an alerting rule, may have expressions in a file that is no template."""
-    outside_blocks = re.sub(
-        r"(?m)^( *)\S.*[|>][-+\d]* *\n(?:\1 .*\n| *\n)*", "", text_of(file) + "\n"
-    )
+    """Returns whether a file must pass through a template engine before it is YAML."""
+    # A block of text, such as an alerting rule, may have expressions in a file that is no template.
+    outside_blocks = _BLOCK_SCALAR.sub("", text_of(file) + "\n")
     return bool(_TEMPLATE.search(outside_blocks))
 
 
@@ -265,12 +305,13 @@ def _run(candidates: Sequence[Sequence[str]]) -> Completed:
     if argv is None:
         raise NoResultError(f"{' or '.join(argv[0] for argv in candidates)} is not on PATH")
 
+    # The user's settings for these programs must not change the result.
     env = {
         name: value
         for name, value in os.environ.items()
         if not name.startswith(("HELM_", "KUBE", "KUSTOMIZE_"))
     }
-    # They end within seconds, so collecting garbage less often saves a seventh.
+    # These Go programs end within seconds. Collecting garbage less often saves a seventh of their time.
     env.setdefault("GOGC", "400")
     try:
         done = processes.run(
