@@ -32,6 +32,7 @@ MIN_REQUESTS = 5
 MAX_SAMPLE_DELAY = 5.0
 """Seconds by which samples may arrive late, because a busy disk delays the sample file."""
 
+# Matches "error_rate > 20% over 10s", "downtime > 5s" and "p99 > 500ms".
 _CLAUSE = re.compile(
     r"\s*(?P<figure>error_rate|downtime|p[0-9.]+)\s*>\s*(?P<number>[0-9.]+)\s*(?P<unit>%|ms|s|min|m|h)?"
     r"(?:\s+over\s+(?P<over>[0-9.]+(?:ms|s|min|m)))?\s*"
@@ -119,9 +120,9 @@ class Abort:
 
         def look() -> Observation:
             samples = probe.samples()
-            silent = _check_stalled(probe, samples)
-            if silent is not None:
-                return silent
+            stalled = _check_stalled(probe, samples)
+            if stalled is not None:
+                return stalled
             return any_of([clause.look(samples) for clause in self.clauses])
 
         return look
@@ -132,7 +133,7 @@ class Abort:
 
 @dataclass
 class ManualAbort:
-    """An abort that another thread triggers."""
+    """An abort that another thread triggers by setting the event ``pressed``."""
 
     pressed: threading.Event = field(default_factory=threading.Event)
 
@@ -156,13 +157,14 @@ def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
     """Reports a probe that has stopped producing samples. Its old samples would otherwise keep looking healthy."""
     last = max((s.done or s.scheduled for s in samples), default=probe.began)
     allowed = 2 * probe.timeout + 5 / probe.rate + MAX_SAMPLE_DELAY
-    silent = clock.now() - last
-    if silent > allowed:
-        return Observation(None, f"the probe has produced no sample for {silent:.1f} s")
+    silent_seconds = clock.now() - last
+    if silent_seconds > allowed:
+        return Observation(None, f"the probe has produced no sample for {silent_seconds:.1f} s")
     return None
 
 
 def _clause(part: str, condition: str) -> Clause:
+    """Parses one clause. ``condition`` is the whole text, for the message of the `UsageError`."""
     match = _CLAUSE.fullmatch(part)
     number = units.number(match["number"]) if match else None
     if match is None or number is None:

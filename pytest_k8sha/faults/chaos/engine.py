@@ -67,7 +67,10 @@ class Candidates:
 
 @dataclass(frozen=True)
 class Observation:
-    """A measurement. ``holds`` is None if nothing could be measured. ``seen`` describes the result or the failure."""
+    """A measurement. ``holds`` is None if nothing could be measured. ``seen`` describes the result or the failure.
+
+    For example, ``Observation(holds=False, seen="Node worker-1 is Ready")``.
+    """
 
     holds: bool | None
     seen: str

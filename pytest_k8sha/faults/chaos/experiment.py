@@ -66,7 +66,10 @@ class NotRecovered(EnvironmentFailure):
 
 @dataclass
 class Phase:
-    """One phase, timed in seconds from the start of the experiment. ``ok`` is None until it has a result."""
+    """One phase, timed in seconds from the start of the experiment.
+
+    ``ok`` is None until it has a result. ``said`` describes that result, or the error.
+    """
 
     name: str
     began: float
@@ -97,7 +100,7 @@ class Report:
     origin: float = field(default_factory=clock.now)
 
     def phase(self, name: str) -> Phase:
-        """Raises KeyError for a phase that was not reached."""
+        """Returns the phase with this name. Raises KeyError if it was not reached."""
         for phase in self.phases:
             if phase.name == name:
                 return phase

@@ -76,9 +76,10 @@ class ClusterLock:
         self._stack.close()
 
     def _lock_file(self, stack: ExitStack) -> None:
-        cluster = self._cluster.client.get(f"/api/v1/namespaces/{NAMESPACE}")["metadata"]["uid"]
+        """Takes the file lock, which is named after the uid of kube-system: a cluster may have several names."""
+        cluster_uid = self._cluster.client.get(f"/api/v1/namespaces/{NAMESPACE}")["metadata"]["uid"]
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        lock = FileLock(self._folder / f"{cluster}.lock")
+        lock = FileLock(self._folder / f"{cluster_uid}.lock")
         try:
             lock.acquire(timeout=0)
         except Timeout:
@@ -88,6 +89,7 @@ class ClusterLock:
         stack.callback(lock.release)
 
     def _acquire_lease(self) -> None:
+        """Creates the Lease, after deleting an expired one. Raises `Locked` if another run holds it."""
         leases = self._cluster.resource("coordination.k8s.io/v1", "Lease")
         now = server_time(self._cluster)
         try:
@@ -100,7 +102,7 @@ class ClusterLock:
             if existing:
                 if not has_expired(existing, now):
                     raise self._locked_by(existing, now) from error
-                # Another run just deleted it; the next create decides who wins.
+                # Another run may delete it first; the next create decides who wins.
                 with suppress(ApiError):
                     leases.delete(NAME, NAMESPACE, uid=existing["metadata"]["uid"])
 
@@ -122,6 +124,8 @@ class ClusterLock:
         server."""
         path = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/{NAME}"
         while not self._released.wait(self._seconds / 3):
+            # The time is the server's at the acquisition plus what has elapsed here, so no request is needed for
+            # it.
             renewed = _stamp(self._acquired_at + self._since.spent)
             body = {"metadata": {"uid": self._uid}, "spec": {"renewTime": renewed}}
             try:
@@ -174,9 +178,11 @@ class ClusterLock:
 def has_expired(lease: Mapping[str, Any], now: float) -> bool:
     """Whether a lock has expired at ``now``, in seconds since the epoch on the server's clock."""
     seconds = age(lease, now)
-    return seconds is None or seconds > int(
-        (lease.get("spec") or {}).get("leaseDurationSeconds") or 0
-    )
+    if seconds is None:
+        return True
+
+    duration = int((lease.get("spec") or {}).get("leaseDurationSeconds") or 0)
+    return seconds > duration
 
 
 def _stamp(now: float) -> str:

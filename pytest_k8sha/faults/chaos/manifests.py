@@ -61,6 +61,7 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
     if "measure" in spec:
         spec["manifest"]["measure"] = spec.pop("measure")
 
+    # The name of an experiment is a DNS label; that of a manifest may be longer, and contain dots.
     name = re.sub(r"[^a-z0-9-]+", "-", str(meta.get("name", "")).lower())[:63].strip("-")
     return ExperimentSpec.model_validate({"metadata": {"name": name or "unnamed"}, "spec": spec})
 

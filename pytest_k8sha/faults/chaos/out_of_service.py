@@ -40,7 +40,8 @@ def remove_taint(cluster: Cluster, details: Mapping[str, Any]) -> None:
 
 
 def _update(cluster: Cluster, name: str, *, add: bool) -> None:
-    """A patch replaces all taints, so it is retried if the node controller has changed them meanwhile."""
+    """Adds or removes `TAINT`. A patch replaces all taints, so it is retried if the node controller has changed them
+    meanwhile."""
     nodes = cluster.resource("v1", "Node")
 
     def attempt() -> bool:

@@ -322,7 +322,8 @@ def serving(pods: Iterable[Object]) -> Counter[str]:
 
 
 def _has_completed(pod: Object) -> bool:
-    """A server that exits with 0 when its pod is deleted, or its node shuts down, also has the phase Succeeded."""
+    """Whether a pod has finished its work. The phase Succeeded is not enough: a server that exits with 0 when its
+    pod is deleted, or its node shuts down, has it too."""
     was_stopped = is_being_deleted(pod) or value_at(pod, "spec.restartPolicy") == "Always"
     return value_at(pod, "status.phase") == "Succeeded" and not was_stopped
 

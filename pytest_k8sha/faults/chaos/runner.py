@@ -52,6 +52,7 @@ class Trial:
 
     @property
     def control_seconds(self) -> float:
+        """The length of the control run: as long as all faults are held, within its bounds."""
         total = sum(experiment.spec.hold for experiment in self.orders)
         return min(max(total, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
 
@@ -200,7 +201,8 @@ def _without_recovery(objective: Objective | None) -> Objective | None:
 
 
 def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:
-    """Returns ``{metric: {"control": …, "fault": …}}``. Times are in seconds, and rates in percent."""
+    """Returns ``{metric: {"control": …, "fault": …}}``, from the outage of the control run (``quiet``) and of the
+    run with faults (``hurt``). Times are in seconds, and rates in percent."""
     metrics: dict[str, Callable[[Outage], Any]] = {
         "error_rate %": lambda outage: outage.error_rate / 0.01,
         "downtime s": lambda outage: outage.total,

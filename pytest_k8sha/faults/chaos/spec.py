@@ -45,6 +45,7 @@ COMPONENTS = ("kube-apiserver", "etcd", "kube-controller-manager", "kube-schedul
 
 
 def _seconds(value: Any) -> Any:
+    """Converts a duration such as ``1m30s`` to seconds. Raises ValueError for a number without a unit."""
     if isinstance(value, (bool, int, float)):
         raise ValueError(f"{value!r} has no unit; write {value}s or {value}m")  # noqa: TRY004 - pydantic requires ValueError
     if isinstance(value, str):
@@ -369,6 +370,7 @@ class Spec(_Model):
 
     @property
     def call_fault(self) -> CallFault:
+        """The fault that the block ``calls`` describes. Only for a spec that has this block."""
         calls = cast("Calls", self.calls)
         values = {"delay": text_of(self.latency or 0.0), "status": str(calls.status)}
         return CallFault(
@@ -382,6 +384,7 @@ class Spec(_Model):
 
     @property
     def choice(self) -> Choice:
+        """How many targets to choose. The block ``calls`` has no such setting, and gets all."""
         block = getattr(self, self.block)
         if isinstance(block, Choice):
             return block

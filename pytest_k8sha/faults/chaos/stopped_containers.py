@@ -87,6 +87,8 @@ def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
 
 
 def _set_suffix(cluster: Cluster, pod: Object, container: str, suffix: str) -> None:
+    """Makes ``suffix`` the suffix of a container's image name. The patch fails if the pod or its image has changed
+    since ``pod`` was read."""
     for index, spec in enumerate(pod["spec"]["containers"]):
         image = spec["image"].removesuffix(SUFFIX) + suffix
         path = f"/spec/containers/{index}/image"

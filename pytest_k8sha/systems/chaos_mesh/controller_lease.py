@@ -85,6 +85,8 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
 
 
 def _leadership(cluster: Cluster, *, release: bool) -> str:
+    """Returns why no controller is active; empty if one is, or if that is unknown. With ``release``, also clears the
+    holder of a stale Lease whose process has ended."""
     try:
         installation = install.find(cluster)
         lease = (

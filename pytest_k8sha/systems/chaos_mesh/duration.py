@@ -35,7 +35,7 @@ def fault_duration(manifest: Object) -> int | None:
     longest = 0
     for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]:
         if not part.one_shot:
-            longest = max(longest, _length(part.spec.get("duration")) or 0)
+            longest = max(longest, _nanoseconds(part.spec.get("duration")) or 0)
     return longest or None
 
 
@@ -51,7 +51,7 @@ def _workflow_duration(spec: Object) -> int | None:
     return (last_end - last_start) or None
 
 
-def _length(text: object) -> int | None:
+def _nanoseconds(text: object) -> int | None:
     return units.duration(text) if isinstance(text, str) else None
 
 
@@ -69,7 +69,7 @@ def _walk(
     if name in ancestors:  # a cycle, which the linter reports
         return begin
 
-    deadline = _length(template.get("deadline"))
+    deadline = _nanoseconds(template.get("deadline"))
     if deadline is not None:
         until = begin + deadline if until is None else min(until, begin + deadline)
 

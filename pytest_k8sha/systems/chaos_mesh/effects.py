@@ -130,8 +130,10 @@ def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) ->
 
 
 def _slower(cluster: Cluster, pods: Sequence[Object], delay: str, **where: Any) -> Meter | None:
-    """Requires responses to be slower by at least half of the delay. Returns None if the delay is too short to
-    detect."""
+    """Returns the meter of a delay.
+
+    Requires responses to be slower by at least half of the delay. Returns None if the delay is too short to detect.
+    """
     min_delay = _seconds(delay) / 2
     if min_delay >= MIN_DELAY:
         return Proxied(cluster, pods, "slower", by=min_delay, **where)
@@ -139,12 +141,15 @@ def _slower(cluster: Cluster, pods: Sequence[Object], delay: str, **where: Any) 
 
 
 def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
-    """Probes any path that matches the pattern, since a 404 is aborted or delayed like any other response. An invented
-    path cannot be used if the fault selects by status code or modifies the content."""
+    """Returns the meter of an HTTPChaos; None if no GET request is sure to be affected.
+
+    Probes any path that matches the pattern, since a 404 is aborted or delayed like any other response. An invented
+    path cannot be used if the fault selects by status code or modifies the content.
+    """
     pattern = spec.get("path") or "/"
     path = pattern.replace("*", "x")
-    special = spec.get("code") or not (spec.get("abort") or spec.get("delay"))
-    if (special and path != pattern) or str(spec.get("method", "GET")).upper() != "GET":
+    needs_real_path = spec.get("code") or not (spec.get("abort") or spec.get("delay"))
+    if (needs_real_path and path != pattern) or str(spec.get("method", "GET")).upper() != "GET":
         return None
 
     port = int(spec.get("port") or 0)
@@ -172,7 +177,10 @@ def _clocks(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | N
 
 
 def _stress(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
-    """Requires the effect of every stressor. Returns None if any of them cannot be measured."""
+    """Returns the meter of a StressChaos.
+
+    Requires the effect of every stressor. Returns None if any of them cannot be measured.
+    """
     stressors = spec.get("stressors") or {}
     meters: list[Meter] = []
     cpu = stressors.get("cpu")
@@ -230,5 +238,8 @@ def _bytes(text: str) -> int:
     match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?) ?([kKmMgGtT]?)(i?)[bB]?", text.strip())
     if match is None:
         return 0
-    base = 1024 if match[3] else 1000
-    return int(float(match[1]) * base ** " kmgt".index(match[2].lower() or " "))
+
+    number, prefix, is_binary = match.groups()
+    base = 1024 if is_binary else 1000
+    exponent = " kmgt".index(prefix.lower() or " ")
+    return int(float(number) * base**exponent)

@@ -31,6 +31,7 @@ SILENCING = {"pod-kill", "pod-failure", "container-kill", "partition"}
 
 
 def plural(kind: str) -> str:
+    """Returns the name of a kind's resource, as RBAC rules use it."""
     return PLURALS.get(kind, kind.lower())
 
 
@@ -80,15 +81,16 @@ class Part:
     @property
     def silences(self) -> bool:
         """Whether the targets stop serving. A partition between two groups does not count; 100 % packet loss does."""
+        if self.aimed:
+            return False
+        if self.action in SILENCING:
+            return True
+
         block = self.spec.get("loss")
-        lost = (
-            block.get("loss")
-            if self.action in {"loss", "netem"} and isinstance(block, dict)
-            else None
-        )
-        return not self.aimed and (
-            self.action in SILENCING or (units.number(str(lost)) or 0.0) >= 100
-        )
+        if self.action not in {"loss", "netem"} or not isinstance(block, dict):
+            return False
+        lost_percent = units.number(str(block.get("loss"))) or 0.0
+        return lost_percent >= 100
 
     @property
     def title(self) -> str:
@@ -140,6 +142,7 @@ def started_object(schedule: dict[str, Any]) -> dict[str, Any] | None:
 
 
 def templates(spec: dict[str, Any]) -> list[dict[str, Any]]:
+    """Returns the templates in the spec of a Workflow, without malformed entries."""
     entries = spec.get("templates")
     if not isinstance(entries, list):
         return []
@@ -147,6 +150,7 @@ def templates(spec: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def _inside(holder: Any, host: str) -> Iterator[Part]:
+    """Yields the experiments that a Schedule's spec or a template holds, in fields such as ``podChaos``."""
     for kind, block in BLOCKS.items():
         if isinstance(holder, dict) and isinstance(holder.get(block), dict):
             yield Part(kind, holder[block], host)

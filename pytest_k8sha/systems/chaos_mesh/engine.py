@@ -93,6 +93,7 @@ class ChaosMesh:
         self._entry = 0
         self._recovered = False
         self.rungs: list[RecoveryStep] = []
+        """The steps of all recoveries so far."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
         """Returns the pods that the manifest's selectors match. The seed decides which of them the mode picks."""
@@ -381,7 +382,10 @@ class ChaosMesh:
         return now is not None and now["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def lasts(self, plan: Plan) -> bool:
-        """A Schedule or Workflow counts as persistent, although its individual faults are intermittent."""
+        """Whether the fault persists until `recover`.
+
+        A Schedule or Workflow counts as persistent, although its individual faults are intermittent.
+        """
         mesh = MeshObject.of(plan.order)
         return mesh.lasts or mesh.kind in HOSTS
 
@@ -426,6 +430,7 @@ class ChaosMesh:
         await_observation(self._active_meter.look, "the fault is in effect", timeout)
 
     def _annotate(self, value: str | None) -> None:
+        """Sets the annotation that pauses the fault, or removes it if ``value`` is None."""
         if self._created is None or self._created[0] in HOSTS:
             raise Inconclusive("there is no single fault that could be paused")
         kind, namespace, name, _ = self._created
@@ -511,6 +516,7 @@ class ChaosMesh:
         return peers | {name_of(pod) for pod in self._lasting_targets()}
 
     def _events(self, kind: str, namespace: str, name: str) -> tuple[str, ...]:
+        """Returns the messages of an object's warning events, the oldest first."""
         fields = f"involvedObject.kind={kind},involvedObject.name={name},type=Warning"
         events = self._cluster.resource("v1", "Event").list(namespace, fields=fields)
         events.sort(key=lambda e: str(e.get("lastTimestamp") or e.get("eventTime") or ""))

@@ -140,12 +140,14 @@ class ForcedRecovery:
         """Returns the pods in which a terminated controller may have injected the fault without recording it. Its
         successor undoes only recorded faults, and records are written after all targets are handled
         (``controllers/common/records``)."""
-        since = self.leads() if self._seen and self.kind not in TRACEABLE_KINDS else None
-        if (
-            since is None
-            or datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since
-        ):
+        if not self._seen or self.kind in TRACEABLE_KINDS:
             return ()
+
+        since = self.leads()
+        if since is None:
+            return ()
+        if datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since:
+            return ()  # the current controller has handled it from the start
         unrecorded = Status.of(self._seen).unwritten(self.pods, since)
         return tuple(pod for pod in unrecorded if pod not in self._unrecovered_pods)
 
@@ -244,18 +246,15 @@ class ForcedRecovery:
         return True
 
     def _delete(self) -> str:
+        """Deletes the object, after recording it and the pods that it names. Returns what happened."""
         experiment = self._find()
         if experiment is None:
             return "it did not exist"
 
         self._seen = experiment
         selected = ((experiment.get("spec") or {}).get("selector") or {}).get("pods") or {}
-        self.pods = tuple(
-            {
-                *self.pods,
-                *(f"{space}/{name}" for space, names in selected.items() for name in names),
-            }
-        )
+        pinned = [f"{space}/{name}" for space, names in selected.items() for name in names]
+        self.pods = tuple({*self.pods, *pinned})
         if is_being_deleted(experiment):
             return "it was already being deleted"
 
@@ -270,6 +269,8 @@ class ForcedRecovery:
         return self._patched(stamp, "annotated, so that the controller reconciles it again")
 
     def _finalizer(self) -> str:
+        """Removes the finalizers, after recording the pods that the controller has not recovered. Returns what
+        happened."""
         status = self._status()
         if status is not None:
             self._unrecovered_pods = status.hurt
@@ -327,18 +328,20 @@ def undo_entry(mesh: MeshObject, name: str, pods: Collection[str] = ()) -> dict[
 
 def take_back(cluster: Cluster, undo_spec: Mapping[str, Any]) -> str:
     """The undo handler for Chaos Mesh. Returns the steps that it ran. Raises `NotUndone` or `TransportError`."""
-    reference = str(undo_spec["kind"]), str(undo_spec["namespace"]), str(undo_spec["name"])
+    kind = str(undo_spec["kind"])
+    namespace = str(undo_spec["namespace"])
+    name = str(undo_spec["name"])
     pods = tuple(undo_spec.get("pods") or ())
     try:
-        cluster.client.resource(API_VERSION, reference[0])
-    except NotEvaluated:
-        return _recover_after_uninstall(cluster.client, *reference, pods)
+        cluster.client.resource(API_VERSION, kind)
+    except NotEvaluated:  # the cluster does not serve the kind
+        return _recover_after_uninstall(cluster.client, kind, namespace, name, pods)
 
     idle = partial(controller_lease.release_stale_lease, cluster)
     leads = partial(controller_lease.leading_since, cluster)
     kinds = tuple(undo_spec.get("kinds") or ())
     recovery = ForcedRecovery(
-        cluster.client, *reference, idle=idle, pods=pods, leads=leads, kinds=kinds
+        cluster.client, kind, namespace, name, idle=idle, pods=pods, leads=leads, kinds=kinds
     )
     return "; ".join(map(str, recovery.force_recovery()))
 

@@ -107,6 +107,7 @@ def _environment_of(deployment: Mapping[str, Any]) -> dict[str, str]:
 
 
 def controllers(cluster: Cluster, namespace: str) -> list[dict[str, Any]]:
+    """Returns the pods of the controller manager."""
     return cluster.resource("v1", "Pod").list(
         namespace, labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
     )
@@ -182,12 +183,14 @@ def usable(
 
 
 def _is_open(cluster: Cluster, namespace: str) -> bool:
+    """Whether a namespace has the annotation that allows faults in it."""
     return (
         annotations_of(cluster.resource("v1", "Namespace").get(namespace)).get(ALLOWED) == "enabled"
     )
 
 
 def _may(cluster: Cluster, verb: str, resource: str, namespace: str) -> bool:
+    """Whether the current user may use a verb on a resource of Chaos Mesh. An empty ``namespace`` means all."""
     spec = {
         "resourceAttributes": {
             "verb": verb,

@@ -174,9 +174,9 @@ class MeshLeftovers:
 
         status = item.get("status") or {}
         failed = str(status.get("failedMessage") or "")
-        if int(status.get("observedGeneration") or 0) < int(
-            item["metadata"].get("generation") or 0
-        ):
+        observed = int(status.get("observedGeneration") or 0)
+        generation = int(item["metadata"].get("generation") or 0)
+        if observed < generation:
             return "it has not reconciled the object yet"
 
         return "" if "hostNetwork" in failed else failed
@@ -195,7 +195,7 @@ class MeshLeftovers:
         if not controller(pod):
             raise self._not_replaced(key, f"{why}; no controller would recreate it")
 
-        def look() -> str:
+        def remove() -> str:
             now = pods.find(name, namespace)
             if now is None or now["metadata"]["uid"] != uid:
                 return ""
@@ -215,7 +215,7 @@ class MeshLeftovers:
 
         try:
             await_no_problem(
-                look, goal=f"the pod {key} is gone", timeout=REPLACEMENT_TIMEOUT * self.steps.wait
+                remove, goal=f"the pod {key} is gone", timeout=REPLACEMENT_TIMEOUT * self.steps.wait
             )
         except WaitTimeout as error:
             raise self._not_replaced(key, f"{why}; {error.last}") from error

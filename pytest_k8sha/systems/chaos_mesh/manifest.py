@@ -46,7 +46,10 @@ class MeshObject:
 
     @classmethod
     def of(cls, order: ExperimentSpec) -> MeshObject:
-        """Raises `UsageError` if the spec has no Chaos Mesh manifest, or one that cannot be run."""
+        """Returns the object to create for an experiment spec.
+
+        Raises `UsageError` if the spec has no Chaos Mesh manifest, or one that cannot be run.
+        """
         block = order.spec.manifest
         if block is None or block.object.get("apiVersion") != API_VERSION:
             raise UsageError(
@@ -171,9 +174,8 @@ class MeshObject:
             changed |= {"kind": "Workflow", "spec": {"entry": ONLY, "templates": [only]}}
         elif self.kind == "Workflow":
             for template in templates(changed["spec"]):
-                if template.get("name") == changed["spec"].get("entry") and not template.get(
-                    "deadline"
-                ):
+                is_entry = template.get("name") == changed["spec"].get("entry")
+                if is_entry and not template.get("deadline"):
                     template["deadline"] = min_duration
         return replace(self, object=changed)
 
@@ -221,9 +223,9 @@ def _object_to_run(
 def _pin_selector(holder: dict[str, Any], pods: list[dict[str, Any]], namespace: str) -> None:
     """Makes a selector match exactly these pods. For an empty list it names the object's ``namespace``, because Chaos
     Mesh would otherwise select every pod."""
-    names = grouped((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods) or {
-        namespace: []
-    }
+    names = grouped((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods)
+    if not names:
+        names = {namespace: []}
     holder["selector"] = {"namespaces": sorted(names), "pods": names}
     holder["mode"] = "all"
     holder.pop("value", None)

@@ -72,8 +72,11 @@ class MeshPartitioner:
         fault.inject()
 
     def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
-        """A partition often makes the pod's container exit, and then no command can run. A partition that was measured
-        before still counts, as long as the controller reports it: the rules outlive the container."""
+        """Returns the addresses that answer a TCP connection from the pod.
+
+        A partition often makes the pod's container exit, and then no command can run. A partition that was measured
+        before still counts, as long as the controller reports it: the rules outlive the container.
+        """
         uid = pod["metadata"]["uid"]
         probe = self._probes.setdefault(uid, Reachability(self._cluster, pod))
 

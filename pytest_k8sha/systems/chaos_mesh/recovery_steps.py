@@ -23,7 +23,7 @@ class Gone(Exception):
 
 @dataclass(frozen=True)
 class RecoveryStep:
-    """One step and its result, timed in seconds from the start of the recovery."""
+    """One step, timed in seconds from the start of the recovery. ``said`` describes its result."""
 
     name: str
     began: float

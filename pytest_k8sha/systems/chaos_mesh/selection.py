@@ -78,6 +78,7 @@ class Selection:
         return sorted(chosen, key=ordered.index)
 
     def _count(self, total: int, rng: random.Random) -> int:
+        """Returns how many of ``total`` matching pods the mode picks; 0 for an unknown mode."""
         number = int(self.value) if self.value.isdigit() else 0
         match self.mode:
             case "all":

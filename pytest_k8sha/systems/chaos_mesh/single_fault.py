@@ -19,6 +19,8 @@ INJECTION_TIMEOUT = 45.0
 
 
 class _MeasuredByCaller:
+    """A meter that always reports the effect, so that only the controller's status decides."""
+
     def before(self) -> None:
         """Does nothing."""
 
@@ -69,5 +71,5 @@ class SingleFault:
         return self._engine.observe(self._plan)
 
     def recover(self) -> None:
-        """Idempotent, and safe after `inject` has failed."""
+        """Undoes the fault. Idempotent, and safe after `inject` has failed."""
         self._engine.recover(self._plan)

@@ -19,7 +19,11 @@ STOP = "Stop"
 
 @dataclass(frozen=True)
 class Record:
-    """One target of an experiment. ``id`` is ``NAMESPACE/NAME``, with ``/CONTAINER`` for kinds that take containers."""
+    """One target of an experiment. ``id`` is ``NAMESPACE/NAME``, with ``/CONTAINER`` for kinds that take containers.
+
+    ``injected`` and ``recovered`` count how often the controller has applied and undone the fault. ``key`` names the
+    selector that chose the target.
+    """
 
     id: str
     key: str

@@ -59,7 +59,11 @@ REACHED = ("refused", "reset", "EOF")
 
 @dataclass
 class Answer:
-    """The result of one attempt. ``said`` is a description for messages."""
+    """The result of one attempt.
+
+    ``said`` is a description for messages. ``text`` is the response, to compare with the baseline. ``silent`` means
+    that the target did not even refuse the connection.
+    """
 
     worked: bool
     seconds: float
@@ -73,6 +77,8 @@ class BeforeAfterMeter(TargetsMeter):
 
     Subclasses define the attempt. An attempt that could not be made does not count as an effect. Targets are probed
     concurrently, because the abort condition is not evaluated while waiting for a response.
+
+    ``by`` is the minimum extra time, in seconds, for the effect *slower*.
     """
 
     def __init__(self, effect: Effect, *, by: float = 0.0) -> None:
@@ -92,9 +98,11 @@ class BeforeAfterMeter(TargetsMeter):
 
     def before(self) -> None:
         names = self.names()
-        self._baseline = dict(zip(names, self._threads.map(self._before, names), strict=True))
+        self._baseline = dict(
+            zip(names, self._threads.map(self._measure_baseline, names), strict=True)
+        )
 
-    def _before(self, name: str) -> Answer:
+    def _measure_baseline(self, name: str) -> Answer:
         try:
             return eventually(
                 partial(self._median_attempt, name),
@@ -136,6 +144,7 @@ class BeforeAfterMeter(TargetsMeter):
         )
 
     def _observe(self, name: str) -> Observation:
+        """Returns whether `CONFIRMATIONS` attempts in a row show the effect at one target."""
         description = ""
         for _ in range(CONFIRMATIONS):
             try:
@@ -144,7 +153,7 @@ class BeforeAfterMeter(TargetsMeter):
                 return effect_unknown(f"{name}: {error}")
 
             if self._effect not in {"fails", "falls silent"} and not now.worked:
-                # neither slow nor different.
+                # A failed request shows neither a slow response nor a different one.
                 return effect_unknown(f"{name}: the request failed: {now.said}")
 
             affected, description = self._compare(self._baseline[name], now)
@@ -156,14 +165,14 @@ class BeforeAfterMeter(TargetsMeter):
     def _timeout(self, name: str) -> float:
         """Returns the timeout of an attempt, in seconds."""
         baseline = self._baseline.get(name)
-        timeout = (
-            BASELINE_TIMEOUT / 2
-            if baseline is None
-            else max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
-        )
+        if baseline is None:
+            timeout = BASELINE_TIMEOUT / 2
+        else:
+            timeout = max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
         return timeout + 2 * self._by
 
     def _compare(self, baseline: Answer, now: Answer) -> tuple[bool, str]:
+        """Returns whether an attempt shows the effect, and a description of it."""
         if self._effect == "fails":
             return not now.worked, now.said
         if self._effect == "falls silent":

@@ -73,6 +73,7 @@ def between(near: Sequence[Object], far: Sequence[Object]) -> list[Path]:
 
 
 def _pairs(pod: Object, peers: Sequence[Object]) -> list[tuple[Object, Object]]:
+    """Returns each (source, target) between a pod and one of its peers, in both directions."""
     return [
         pair
         for other in peers

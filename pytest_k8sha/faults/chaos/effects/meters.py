@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 
 def effect_present(description: str) -> Observation:
+    """Returns an observation that the fault is in effect."""
     return Observation(holds=True, seen=description)
 
 
@@ -30,6 +31,7 @@ def effect_absent(description: str) -> Observation:
 
 
 def effect_unknown(description: str) -> Observation:
+    """Returns an observation that nothing could be measured."""
     return Observation(holds=None, seen=description)
 
 
@@ -136,9 +138,8 @@ class Containers:
     def look(self) -> Observation:
         unchanged = []
         for key, status in self._statuses():
-            died = status.get("state", {}).get("terminated") or status.get("state", {}).get(
-                "waiting"
-            )
+            state = status.get("state", {})
+            died = state.get("terminated") or state.get("waiting")
             if not died and status.get("containerID") == self._ids.get(key):
                 unchanged.append(key)
 
@@ -150,6 +151,7 @@ class Containers:
         return effect_present(f"{len(self._ids)} containers were restarted or stopped")
 
     def _statuses(self) -> Iterator[tuple[str, Object]]:
+        """Yields the current status of each target container, by ``NAMESPACE/POD/CONTAINER``; empty if it has none."""
         for pod in self._pods:
             statuses = {
                 status["name"]: status
@@ -173,12 +175,10 @@ class Unready(TargetsMeter):
 
     def looks(self) -> Iterator[tuple[str, Observation]]:
         for name, ready in self._readiness():
-            yield (
-                name,
-                effect_absent(f"{name} is still ready")
-                if ready
-                else effect_present(f"{name} is not ready"),
-            )
+            if ready:
+                yield name, effect_absent(f"{name} is still ready")
+            else:
+                yield name, effect_present(f"{name} is not ready")
 
     def _readiness(self) -> list[tuple[str, bool]]:
         return [(name_of(pod), is_ready(_current(self._cluster, pod))) for pod in self._pods]
@@ -237,14 +237,13 @@ class Usage(TargetsMeter):
             baseline = self._baseline[uid]
             amounts = f"{usage / scale:.2f} {unit}, {baseline / scale:.2f} before the fault"
             description = f"{self._resource} of {name}: {amounts}"
-            yield (
-                name,
-                effect_present(description)
-                if usage - baseline >= self._by
-                else effect_absent(description),
-            )
+            if usage - baseline >= self._by:
+                yield name, effect_present(description)
+            else:
+                yield name, effect_absent(description)
 
     def _read(self) -> dict[str, float]:
+        """Returns the current usage of each pod on the targets' nodes, in cores or bytes, by UID."""
         key, scale = (
             ("usageNanoCores", 1e9) if self._resource == "cpu" else ("workingSetBytes", 1.0)
         )

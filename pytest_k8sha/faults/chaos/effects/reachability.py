@@ -93,7 +93,7 @@ class Reachability:
 
             answer = answered(result)
             if answer is not None:
-                # try it first next time.
+                # This tool works, so it is tried first for the next address.
                 self._tools = [tool, *(other for other in self._tools if other != tool)]
                 return answer
             errors.append(f"exit code {result.code}: {result.stderr.strip()[:200]}")

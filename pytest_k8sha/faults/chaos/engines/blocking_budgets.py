@@ -67,6 +67,7 @@ class BlockingBudgets:
     def __init__(self, cluster: Cluster, pods: Iterable[Object]) -> None:
         self._cluster = cluster
         self._before = [pod for pod in pods if preflight.runs(pod)]
+        # For each refused pod: the state that blocks it, and since when that state has not changed.
         self._since: dict[Target, tuple[object, float]] = {}
 
     def permanent(self, refused: Collection[Target], *, timed_out: bool) -> dict[Target, Blockage]:
@@ -103,6 +104,8 @@ class BlockingBudgets:
         return blockages
 
     def _blockage(self, budgets: list[Object], pods: list[Object]) -> Blockage | None:
+        """Returns why the ``budgets`` that select a pod refuse its eviction; None if waiting may help. ``pods`` are
+        those of its namespace."""
         if not budgets:
             return None
         if len(budgets) > 1:
@@ -126,41 +129,45 @@ class BlockingBudgets:
         selected = [pod for pod in pods if budget_selects(budget, pod["metadata"])]
         expected = self._expected(budget, selected)
         required = desired_healthy(budget, expected)
+        # With all of its pods ready, this budget would allow an eviction.
         if required < expected:
             return self._without_replacement(name, selected, required)
 
         all_ready = "its only pod is ready" if expected == 1 else f"all {expected} pods are ready"
         managed = _is_managed(budget, selected, pods)
-        return Blockage(
-            f"{name} allows no eviction even when {all_ready}",
-            "add a replica through the operator and have it move the pod, or change the budget in its resource"
-            if managed or budget["metadata"].get("ownerReferences")
-            else "give the budget spec.maxUnavailable: 1 instead; a single replica is then down during a drain",
-            None if managed else STABLE,
-        )
+        if managed or budget["metadata"].get("ownerReferences"):
+            remedy = "add a replica through the operator and have it move the pod, or change the budget in its resource"
+        else:
+            remedy = "give the budget spec.maxUnavailable: 1 instead; a single replica is then down during a drain"
+
+        grace = None if managed else STABLE
+        return Blockage(f"{name} allows no eviction even when {all_ready}", remedy, grace)
 
     def _expected(self, budget: Object, selected: list[Object]) -> int:
         """Returns the number of pods that the budget will select when all replacements exist."""
+        # For each workload, take the highest of three counts: its pods now, its pods before the drain, and the
+        # replicas in its spec.
         counts = Counter(preflight.workload_key(pod) for pod in selected if preflight.runs(pod))
         counts |= Counter(
             preflight.workload_key(p) for p in self._before if budget_selects(budget, p["metadata"])
         )
+
         namespace = budget["metadata"]["namespace"]
-        for key, owner in {
-            preflight.workload_key(pod): controller(pod) for pod in selected
-        }.items():
-            if owner.get("apiVersion") == "apps/v1" and owner["kind"] in {
-                "ReplicaSet",
-                "StatefulSet",
-            }:
-                workload = self._cluster.resource("apps/v1", owner["kind"]).find(
-                    owner["name"], namespace
-                )
-                spec = workload["spec"] if workload else None
-                if spec and budget_selects(
-                    budget, {**spec["template"]["metadata"], "namespace": namespace}
-                ):
-                    counts[key] = max(counts[key], spec["replicas"])
+        owners = {preflight.workload_key(pod): controller(pod) for pod in selected}
+        for key, owner in owners.items():
+            is_built_in = owner.get("apiVersion") == "apps/v1"
+            if not is_built_in or owner["kind"] not in {"ReplicaSet", "StatefulSet"}:
+                continue
+
+            resource = self._cluster.resource("apps/v1", owner["kind"])
+            workload = resource.find(owner["name"], namespace)
+            spec = workload["spec"] if workload else None
+            if not spec:
+                continue
+
+            new_pod_metadata = {**spec["template"]["metadata"], "namespace": namespace}
+            if budget_selects(budget, new_pod_metadata):
+                counts[key] = max(counts[key], spec["replicas"])
         return counts.total()
 
     def _without_replacement(
@@ -199,7 +206,8 @@ def _is_managed(budget: Object, selected: list[Object], pods: list[Object]) -> b
     owners = {preflight.workload_key(pod) for pod in selected}
     replicas = sum(preflight.workload_key(pod) in owners for pod in pods)
     owner = operators.kind_of(controller(selected[0]))
-    if replicas == 1 and "." in owner[0]:
+    api_group, _ = owner
+    if replicas == 1 and "." in api_group:
         return owner not in SWITCHOVER_KINDS  # it has no replica to switch over to
 
     return replicas > len(selected) or bool(budget["metadata"].get("ownerReferences"))

@@ -53,13 +53,13 @@ class MembersEngine:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._before: dict[Target, str] = {}
+        self._instances_before: dict[Target, str] = {}
         self._baseline_latency: dict[Target, float] = {}
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
         members = _members(order)
         running = set(self._cluster.faults.running(members.component))
-        total = self._count()
+        total = self._member_count()
         unknown = [number for number in members.numbers if number >= total]
         if unknown:
             problem = f"{order.name}: cluster {self._cluster.name} has no such member"
@@ -87,7 +87,7 @@ class MembersEngine:
 
         running = self._cluster.faults.running(members.component)
         risks = preflight.member_risks(
-            members.component, self._count(), running, [t.member for t in chosen]
+            members.component, self._member_count(), running, [t.member for t in chosen]
         )
         missing = set(members.numbers).difference(running) if chosen else ()
         risks["empty"] = [
@@ -111,16 +111,15 @@ class MembersEngine:
                 target: self._round_trip(target, minimum) for target in plan.targets
             }
 
-        self._before = {t: faults.instance(t.kind, t.member) for t in plan.targets}
+        self._instances_before = {t: faults.instance(t.kind, t.member) for t in plan.targets}
         for target in plan.targets:
             if action == "delay":
                 faults.delay(target.kind, target.member, plan.order.spec.latency or 0.0)
             else:  # the other actions are named after methods of `Faults`
-                getattr(faults, "kill" if action == "restart" else action)(
-                    target.kind, target.member
-                )
+                method = "kill" if action == "restart" else action
+                getattr(faults, method)(target.kind, target.member)
 
-        # start only after all targets are killed, so that they are down together.
+        # Start only after all targets are killed, so that they are down together.
         if action == "restart":
             for target in plan.targets:
                 faults.start(target.kind, target.member)
@@ -137,6 +136,7 @@ class MembersEngine:
         plan.undo_each(lambda target: self.give_back(plan.order.spec.action, target))
 
     def give_back(self, action: str, target: Target) -> None:
+        """Undoes an action on one target."""
         getattr(self._cluster.faults, _UNDONE_BY.get(action, "start"))(target.kind, target.member)
 
     def leader(self, component: str) -> int:
@@ -154,7 +154,7 @@ class MembersEngine:
             )
         return member
 
-    def _count(self) -> int:
+    def _member_count(self) -> int:
         """Returns the number of members. The provider's list is preferred, because an API server that just started is
         not yet an endpoint of default/kubernetes."""
         listeners = self._cluster.provider.listeners(self._cluster.state)
@@ -185,11 +185,12 @@ class MembersEngine:
 
     def _is_restarted(self, target: Target) -> Observation:
         instance = self._cluster.faults.instance(target.kind, target.member)
-        if instance and instance != self._before.get(target):
+        if instance and instance != self._instances_before.get(target):
             return Observation(holds=True, seen=f"{target} is a new process")
         return Observation(holds=False, seen=f"{target} is still the same process")
 
     def _is_silent(self, target: Target) -> Observation:
+        """Whether a component no longer completes a TLS handshake or, if it has no port, no longer runs."""
         listener = _listener(self._cluster, target)
         if listener is None:
             stopped = target.member not in self._cluster.faults.running(target.kind)
@@ -210,6 +211,7 @@ class MembersEngine:
         """Whether a member is partitioned: etcd then has no leader, and an API server fails its etcd readiness
         check."""
         if target.kind == "etcd":
+            # etcd reports the id 0 if a member knows no leader.
             leader = self._cluster.etcd.status(target.member).leader
             reported = "no leader" if leader == "0" else f"leader {leader}"
             return Observation(leader == "0", f"{target} reports {reported}")
@@ -339,12 +341,8 @@ def _members(experiment: ExperimentSpec) -> Members:
 
 
 def _listener(cluster: Cluster, target: Target) -> Listener | None:
-    listeners = cluster.provider.listeners(cluster.state)
-    return next(
-        (
-            each
-            for each in listeners
-            if (each.component, each.member) == (target.kind, target.member)
-        ),
-        None,
-    )
+    """Returns the address at which a member's component listens; None if the provider knows none."""
+    for listener in cluster.provider.listeners(cluster.state):
+        if listener.component == target.kind and listener.member == target.member:
+            return listener
+    return None

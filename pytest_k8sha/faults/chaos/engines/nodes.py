@@ -63,7 +63,9 @@ class NodesEngine:
         self._partly = partly
         self._only = only
         self._entries: dict[str, int] = {}
+        """The journal entry of each node that this engine has cordoned."""
         self._waiting: set[Target] = set()
+        """The pods that the drain has yet to evict."""
         self._refused: set[Target] = set()
         """The pending pods whose last eviction a PodDisruptionBudget refused."""
         self._window = clock.Deadline(0)
@@ -114,6 +116,7 @@ class NodesEngine:
         pods = self._cluster.resource("v1", "Pod").list()
         lost = {t.name for t in chosen}
         if order.spec.action == "drain":
+            # A drain leaves the pods without a controller in place.
             pods = [p for p in pods if preflight.owner_of(p)]
 
         budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list()
@@ -161,10 +164,8 @@ class NodesEngine:
         if action == "drain":
             self._window = clock.Deadline(plan.order.spec.prove_within)
             pods = self._cluster.resource("v1", "Pod").list()
-            self._waiting, self._budgets = (
-                self._pods_to_evict(plan, pods),
-                BlockingBudgets(self._cluster, pods),
-            )
+            self._waiting = self._pods_to_evict(plan, pods)
+            self._budgets = BlockingBudgets(self._cluster, pods)
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the cluster has noticed the lost nodes, or the drain has evicted all pods.
@@ -261,6 +262,7 @@ class NodesEngine:
         return Observation(bool(self.evicted) or self._partly, description)
 
     def _evict(self) -> None:
+        """Tries once to evict each pending pod, and records the response."""
         for target in sorted(self._waiting):
             self._refused.discard(target)
             try:
@@ -297,6 +299,7 @@ def _configured_taints(node: Object) -> set[str]:
 
 
 def _fits(node: Object, selection: Nodes) -> bool:
+    """Whether a selection matches a node. It matches a control plane node only by name."""
     labels = labels_of(node)
     if selection.names:
         return node["metadata"]["name"] in selection.names

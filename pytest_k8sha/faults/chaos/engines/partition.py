@@ -41,6 +41,8 @@ PARTITION_BACKENDS: ExtensionPoint[PartitionBackend] = ExtensionPoint(
 
 
 class _ProviderPartitioner:
+    """A `Partitioner` that uses the cluster's provider, which identifies a pod by its node and its UID."""
+
     def __init__(self, faults: SupportsPartitions) -> None:
         self._faults = faults
 
@@ -190,6 +192,7 @@ class PartitionEngine:
         self._cuts = []
 
     def _peers(self, other: OtherSide) -> list[Object]:
+        """Returns the running pods that ``from.pods`` matches. They may include targets."""
         if other.pods is None:
             return []
         pods = [
@@ -200,6 +203,7 @@ class PartitionEngine:
         return preflight.fitting_pods(pods, other.pods)
 
     def _api_addresses(self) -> list[Address]:
+        """Returns the addresses at which a pod reaches the API server: those of its Service, and the endpoints."""
         service = self._cluster.resource("v1", "Service").get("kubernetes", "default")["spec"]
         ports = [port["port"] for port in service["ports"]]
         virtual = [
@@ -239,7 +243,8 @@ def _pod_addresses(pod: Object) -> list[Address]:
 
 
 def _first_tcp_port(pod: Object) -> int:
-    """Without a declared port, returns 9. A refusal from a closed port shows connectivity too."""
+    """Returns the first TCP port that a pod declares, or else 9. A refusal from a closed port shows connectivity
+    too."""
     for container in pod["spec"]["containers"]:
         for port in container.get("ports") or []:
             if port.get("protocol", "TCP") == "TCP":

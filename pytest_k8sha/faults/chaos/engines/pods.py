@@ -77,8 +77,9 @@ class PodsEngine:
         pods = self._namespace_pods = self._list(selection)
         matching = preflight.fitting_pods(pods, selection)
         if selection.container:
-            matching = [p for p in matching if _status(p, selection.container)]
+            matching = [p for p in matching if _container_status(p, selection.container)]
 
+        # The blast radius is a share of all running pods of the controllers that own a matching pod.
         owners = {preflight.owner_of(p) for p in matching}
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
         self._pods = {p["metadata"]["uid"]: p for p in matching}
@@ -128,6 +129,7 @@ class PodsEngine:
                             holds=False, seen=f"{workload} has {ready} of {workload.replicas} ready"
                         )
 
+        # The remaining owners have no replica count, so they are compared with their earlier state.
         before = preflight.serving(
             p for p in self._namespace_pods if preflight.workload_key(p) in uncounted
         )
@@ -183,13 +185,13 @@ class PodsEngine:
                 return Observation(holds=None, seen=f"{target} was deleted unexpectedly")
             elif action == "container-kill":
                 name = self._container_name(target, selection)
-                before = _status(self._pods[target.uid], name)
-                after = _status(pod, name)
+                before = _container_status(self._pods[target.uid], name)
+                after = _container_status(pod, name)
                 if after is None or before is None:
                     return Observation(holds=None, seen=f"{target} reports no container status")
-                if after.get("containerID") == before.get("containerID") and "running" in (
-                    after.get("state") or {}
-                ):
+
+                is_same_container = after.get("containerID") == before.get("containerID")
+                if is_same_container and "running" in (after.get("state") or {}):
                     return Observation(
                         holds=False, seen=f"the container of {target} was not restarted"
                     )
@@ -229,7 +231,7 @@ class PodsEngine:
     def _container(self, target: Target, selection: Pods) -> tuple[str, str]:
         """Returns the node and the ID of a target's container. Raises `Inconclusive` if the pod's status has no ID."""
         pod = self._pods[target.uid]
-        status = _status(pod, self._container_name(target, selection)) or {}
+        status = _container_status(pod, self._container_name(target, selection)) or {}
         if not status.get("containerID"):
             raise Inconclusive(f"{target} reports no running container")
         return str(pod["spec"]["nodeName"]), str(status["containerID"])
@@ -255,7 +257,7 @@ def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
         client.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body=body)
 
 
-def _status(pod: Object, container: str) -> Object | None:
+def _container_status(pod: Object, container: str) -> Object | None:
     """Returns the status of a container, by default the first."""
     first = ((pod.get("spec") or {}).get("containers") or [{}])[0].get("name")
     return next((s for s in container_statuses(pod) if s.get("name") == (container or first)), None)

@@ -52,10 +52,12 @@ def rules() -> list[Rule]:
 
 
 def markdown() -> str:
+    """Returns the reference page of all rules."""
     parts = [PREFACE + "".join(f"- {linter.note}\n" for linter in CHAOS_LINTERS if linter.note)]
     sections = _SECTIONS | {
         prefix: title for linter in CHAOS_LINTERS for prefix, title in linter.sections.items()
     }
+    # A section has the rules whose ids start alike, such as CHL-4 for CHL-401.
     group = ""
     for rule in rules():
         if rule.id[:5] != group:

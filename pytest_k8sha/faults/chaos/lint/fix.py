@@ -49,7 +49,8 @@ def fix(text: str, path: str = "", bundle: Bundle | None = None) -> Fixed:
         # If one of the edits is unsafe, try the first one alone, and skip it from now on if it fails.
         for chosen in (together, together[:1]):
             is_safe = partial(_is_safe, result.text, chosen=chosen, path=path, bundle=bundle)
-            new = fixed(result.text, chosen, split(result.text)[1], is_safe)
+            _, newline = split(result.text)
+            new = fixed(result.text, chosen, newline, is_safe)
             if new is not None:
                 result.text = new
                 result.applied += chosen

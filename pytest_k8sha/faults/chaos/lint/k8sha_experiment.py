@@ -94,6 +94,7 @@ def terms(report: Report, root: Node) -> None:
         report.add(TERM, annotations, str(error), key=True)
     else:
         for field, message in errors:
+            # Report the error at the annotation that its field path names, or else at all annotations.
             node = next(
                 (names[PREFIX + str(n)] for n in field if PREFIX + str(n) in names), annotations
             )
@@ -122,6 +123,7 @@ def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None
 
 
 def validation_message(mistake: Any) -> str:
+    """Returns the message for one of pydantic's errors."""
     if mistake["type"] == "extra_forbidden":
         return "unknown field"
     return str(mistake["msg"]).removeprefix("Value error, ")

@@ -55,6 +55,7 @@ class Linter:
         self._unique_names: dict[tuple[str, str], tuple[str, str]] = {}
 
     def file(self, path: Path) -> None:
+        """Lints a file, and adds its findings to the result. A file that cannot be read is a finding."""
         try:
             text = source.read(path)
         except FileProblems as error:
@@ -150,6 +151,7 @@ class Linter:
     def _report_collisions(
         self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity
     ) -> None:
+        """Reports an object that was already defined, and a name that must be unique across namespaces but is not."""
         kind, namespace, name = identity
         node = root.get("metadata", "name")
         if not name or node is None:
@@ -167,11 +169,11 @@ class Linter:
         self._seen.setdefault(identity, location)
         rule = linter.unique_name_rules.get(kind)
         if rule:
-            other = self._unique_names.setdefault((kind, name), (namespace, location))
-            if other[0] != namespace:
-                report.add(
-                    rule, node, f"{name!r} is also defined for another namespace in {other[1]}"
-                )
+            first = self._unique_names.setdefault((kind, name), (namespace, location))
+            first_namespace, first_location = first
+            if first_namespace != namespace:
+                message = f"{name!r} is also defined for another namespace in {first_location}"
+                report.add(rule, node, message)
 
     def _ordered(self, findings: list[LintFinding]) -> list[LintFinding]:
         """Returns each finding once, sorted by position."""

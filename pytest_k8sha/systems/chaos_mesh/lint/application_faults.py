@@ -161,6 +161,12 @@ HTTP_METHODS = frozenset(
     ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "TRACE", "CONNECT"]
 )
 IO_BLOCKS = {"latency": "delay", "fault": "errno", "attrOverride": "attr", "mistake": "mistake"}
+"""The field that each action of an IOChaos needs."""
+_NOT_FOR_HTTP_TARGET: dict[str, tuple[str, ...]] = {
+    "Request": ("code", "response_headers", "replace.code"),
+    "Response": ("replace.path", "replace.method", "replace.queries", "patch.queries"),
+}
+"""The fields that do not apply to each ``target`` of an HTTPChaos."""
 JVM_FIELDS = {
     "latency": ("class", "method", "latency"),
     "return": ("class", "method", "returnValue"),
@@ -168,12 +174,17 @@ JVM_FIELDS = {
     "ruleData": ("ruleData",),
     "mysql": ("mysqlConnectorVersion",),
 }
+"""The fields that each action of a JVMChaos needs."""
+_JVM_ALTERNATIVES = {"stress": ("cpuCount", "memType"), "mysql": ("exception", "latency")}
+"""The actions of a JVMChaos that need exactly one of two fields."""
 
 
 def io(subject: Subject) -> None:
+    """Lints an IOChaos."""
     report = subject.report
     spec = subject.spec
     action = subject.action
+    # `legacy` reports the names of 1.x. Their blocks are checked as those of the 2.x action.
     action = {"delay": "latency", "errno": "fault"}.get(action, action)
     needed = IO_BLOCKS.get(action)
     for other, name in IO_BLOCKS.items():
@@ -190,7 +201,7 @@ def io(subject: Subject) -> None:
     if length is not None and length <= 0:
         report.add(NO_BLOCK, spec.get("delay"), "a delay of zero or less delays nothing")
 
-    _paths(subject)
+    _check_io_paths(subject)
     percent = spec.number("percent")
     if percent is not None and not 1 <= percent <= 100:
         report.add(PERCENT, spec.get("percent"), f"{percent} is not from 1 to 100")
@@ -215,7 +226,8 @@ def _is_blank(node: Node | None) -> bool:
     )
 
 
-def _paths(subject: Subject) -> None:
+def _check_io_paths(subject: Subject) -> None:
+    """Reports a ``volumePath`` or ``path`` of an IOChaos that matches no file, or every file by mistake."""
     report = subject.report
     volume = subject.spec.get("volumePath")
     path = subject.spec.get("path")
@@ -238,10 +250,12 @@ def _paths(subject: Subject) -> None:
 
 
 def dns(subject: Subject) -> None:
+    """Lints a DNSChaos."""
     report = subject.report
     spec = subject.spec
     patterns = spec.get("patterns")
     if patterns is None or not patterns.value:
+        # `legacy` reports the scope of 1.x, and says the same.
         if "scope" not in spec.entries:
             report.add(EVERY_NAME, patterns or spec, "every name is affected", key=True)
         return
@@ -256,20 +270,23 @@ def dns(subject: Subject) -> None:
 
 
 def http(subject: Subject) -> None:
+    """Lints an HTTPChaos."""
     report = subject.report
     spec = subject.spec
     abort = spec.get("abort")
     aborts = abort is not None and abort.value is not False
     changes = [n for n in ("delay", "replace", "patch") if not _is_blank(spec.get(n))]
-    if not aborts and not changes and (id(spec), "abort") not in report.excused:
+    # The rule for the `action: abort` of 1.x may have explained the missing fault already.
+    is_excused = (id(spec), "abort") in report.excused
+    if not aborts and not changes and not is_excused:
         report.add(NO_FAULT, abort or spec.get("target") or spec, "it changes nothing")
     if aborts and changes:
         report.add(ABORT_FIRST, spec.get(changes[0]), "abort: true takes precedence", key=True)
 
     port = spec.get("port")
-    if port is None or (
-        spec.number("port") is not None and not 1 <= (spec.number("port") or 0) <= 65535
-    ):
+    port_number = spec.number("port")
+    is_out_of_range = port_number is not None and not 1 <= port_number <= 65535
+    if port is None or is_out_of_range:
         report.add(
             PORT, port or spec.get("target") or spec, "port is missing or not from 1 to 65535"
         )
@@ -278,11 +295,7 @@ def http(subject: Subject) -> None:
     if length is not None and length <= 0:
         report.add(NO_FAULT, spec.get("delay"), "a delay of zero or less delays nothing")
 
-    other_side: dict[str, tuple[str, ...]] = {
-        "Request": ("code", "response_headers", "replace.code")
-    }
-    other_side["Response"] = ("replace.path", "replace.method", "replace.queries", "patch.queries")
-    for name in other_side.get(spec.text("target") or "", ()):
+    for name in _NOT_FOR_HTTP_TARGET.get(spec.text("target") or "", ()):
         node = spec.get(*name.split("."))
         if node is not None:
             report.add(OTHER_SIDE, node, f"target is {spec.text('target')}", key=True)
@@ -296,10 +309,10 @@ def http(subject: Subject) -> None:
         ):
             report.add(HTTP_METHOD, node, f"{short(node.value)!r} is not an HTTP method")
 
-    _patch(subject, spec.get("patch"))
+    _check_http_patch(subject, spec.get("patch"))
 
 
-def _patch(subject: Subject, patch: Node | None) -> None:
+def _check_http_patch(subject: Subject, patch: Node | None) -> None:
     if patch is None:
         return
 
@@ -322,6 +335,7 @@ def _patch(subject: Subject, patch: Node | None) -> None:
 
 
 def block(subject: Subject) -> None:
+    """Lints a BlockChaos."""
     report = subject.report
     spec = subject.spec
     if spec.get("delay") is None:
@@ -342,17 +356,17 @@ def block(subject: Subject) -> None:
 
 
 def jvm(subject: Subject) -> None:
+    """Lints a JVMChaos."""
     report = subject.report
     spec = subject.spec
     action = subject.action
     action_node = spec.get("action")
     missing = [name for name in JVM_FIELDS.get(action, ()) if spec.get(name) is None]
+    # A spec with flags is for 1.x, which `legacy` reports.
     if missing and "flags" not in spec.entries:
         report.add(JVM_NEEDS, action_node, f"action {action} needs {', '.join(missing)}")
 
-    alternatives = {"stress": ("cpuCount", "memType"), "mysql": ("exception", "latency")}.get(
-        action
-    )
+    alternatives = _JVM_ALTERNATIVES.get(action)
     if alternatives is not None:
         given = [name for name in alternatives if spec.get(name) is not None]
         if not given:

@@ -141,10 +141,15 @@ def check_object(report: Report, root: Node) -> None:
 
 def check(subject: Subject) -> None:
     """Reports 1.x fields in a spec of any kind."""
-    _scheduler(subject)
-    _container(subject)
-    by_kind = {"DNSChaos": _dns, "HTTPChaos": _http, "JVMChaos": _jvm, "IOChaos": _io}
-    by_kind |= {"StressChaos": _stress, "TimeChaos": _time}
+    _check_scheduler(subject)
+    _check_container_name(subject)
+    by_kind = {
+        "DNSChaos": _check_dns,
+        "HTTPChaos": _check_http,
+        "JVMChaos": _check_jvm,
+        "IOChaos": _check_io,
+    }
+    by_kind |= {"StressChaos": _check_stress, "TimeChaos": _check_time}
     if subject.kind in by_kind:
         by_kind[subject.kind](subject)
 
@@ -158,7 +163,7 @@ def _old_fields(subject: Subject, *names: str) -> Iterator[tuple[str, Node]]:
             yield name, node
 
 
-def _scheduler(subject: Subject) -> None:
+def _check_scheduler(subject: Subject) -> None:
     report = subject.report
     if subject.kind in {"Schedule", "Workflow", "StatusCheck"}:
         return
@@ -171,17 +176,14 @@ def _scheduler(subject: Subject) -> None:
             report.add(SCHEDULER, node, message, key=True, remedy=remedy)
             continue
 
-        edits = (
-            ()
-            if subject.shared or name != "scheduler"
-            else to_schedule(report, subject.root, subject.kind)
-        )
+        is_fixable = name == "scheduler" and not subject.shared
+        edits = to_schedule(report, subject.root, subject.kind) if is_fixable else ()
         message = "2.x drops this field: the experiment would run once, immediately"
         remedy = f'write kind: Schedule with schedule: "{cron}", type: {subject.kind}, and this spec under its block'
         report.add(SCHEDULER, node, message, key=True, remedy=remedy, edits=edits)
 
 
-def _container(subject: Subject) -> None:
+def _check_container_name(subject: Subject) -> None:
     report = subject.report
     spec = subject.spec
     for _, node in _old_fields(subject, "containerName"):
@@ -193,6 +195,7 @@ def _container(subject: Subject) -> None:
         has_names = "containerNames" in spec.entries
         is_text = isinstance(node.value, str)
         if not has_names:
+            # No other rule needs to report that the new field is missing.
             report.excuse(spec, "containerNames")
 
         edits = (
@@ -203,7 +206,7 @@ def _container(subject: Subject) -> None:
         report.add(CONTAINER, node, message, key=True, remedy=remedy, edits=edits)
 
 
-def _dns(subject: Subject) -> None:
+def _check_dns(subject: Subject) -> None:
     for _, node in _old_fields(subject, "scope"):
         message = "2.x drops this field and affects every name"
         remedy = "list the intended names in patterns"
@@ -214,7 +217,7 @@ def _dns(subject: Subject) -> None:
         subject.report.add(SCOPE, node, message, key=True, remedy=remedy, edits=edits)
 
 
-def _http(subject: Subject) -> None:
+def _check_http(subject: Subject) -> None:
     report = subject.report
     spec = subject.spec
     remedies = {
@@ -244,7 +247,7 @@ def _http(subject: Subject) -> None:
         )
 
 
-def _jvm(subject: Subject) -> None:
+def _check_jvm(subject: Subject) -> None:
     report = subject.report
     spec = subject.spec
     for _, node in _old_fields(subject, "flags", "matchers", "matcher", "target"):
@@ -261,7 +264,7 @@ def _jvm(subject: Subject) -> None:
         )
 
 
-def _io(subject: Subject) -> None:
+def _check_io(subject: Subject) -> None:
     report = subject.report
     spec = subject.spec
     for name, node in _old_fields(subject, "layer", "configName", "addr"):
@@ -288,7 +291,7 @@ def _io(subject: Subject) -> None:
         report.add(IO, action, f"{action.value!r} is a 1.x action", remedy=remedy, edits=edits)
 
 
-def _stress(subject: Subject) -> None:
+def _check_stress(subject: Subject) -> None:
     node = subject.spec.get("stressors", "vm")
     if node is not None:
         subject.report.explain(node)
@@ -298,7 +301,7 @@ def _stress(subject: Subject) -> None:
         )
 
 
-def _time(subject: Subject) -> None:
+def _check_time(subject: Subject) -> None:
     node = subject.spec.get("timeOffset")
     if node is not None and isinstance(node.value, dict):
         subject.report.explain(node)

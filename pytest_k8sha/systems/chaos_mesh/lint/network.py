@@ -126,20 +126,24 @@ BLOCKS = ("delay", "loss", "duplicate", "corrupt", "rate", "bandwidth")
 NETEM = ("delay", "loss", "duplicate", "corrupt", "rate")
 
 _IPV4 = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
+# Matches 10.0.0.1, 10.0.0.0/8 and 10.0.0.1:443.
 _ADDRESS = re.compile(rf"{_IPV4}(?:/(?:3[0-2]|[12]?\d))?(?::\d{{1,5}})?\Z")
 _HOST = re.compile(
     r"[A-Za-z0-9](?:[-A-Za-z0-9_]*[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[-A-Za-z0-9_]*[A-Za-z0-9])?)*\.?(?::\d{1,5})?\Z"
 )
+# A text without letters is meant as an address, and must not pass as a host name.
 _DIGITS = re.compile(r"[\d.:/]+\Z")
 
 
 def check(subject: Subject) -> None:
-    _action(subject)
-    _targets(subject)
-    _blocks(subject.report, subject.spec)
+    """Lints a NetworkChaos."""
+    _check_action(subject)
+    _check_targets(subject)
+    _check_blocks(subject.report, subject.spec)
 
 
-def _action(subject: Subject) -> None:
+def _check_action(subject: Subject) -> None:
+    """Reports a missing block of the action, and blocks of other actions."""
     report = subject.report
     spec = subject.spec
     action = subject.action
@@ -165,7 +169,8 @@ def _action(subject: Subject) -> None:
             report.add(STRAY, spec.get(name), message, key=True)
 
 
-def _targets(subject: Subject) -> None:
+def _check_targets(subject: Subject) -> None:
+    """Checks the other side of the fault: ``direction``, ``target`` and ``externalTargets``."""
     report = subject.report
     spec = subject.spec
     direction = spec.get("direction")
@@ -197,12 +202,18 @@ def _targets(subject: Subject) -> None:
 
     for node in spec.members_at("externalTargets"):
         text = node.value
-        if isinstance(text, str) and not (_ADDRESS if _DIGITS.match(text) else _HOST).match(text):
-            hint = "; it has a scheme or a path" if "/" in text and not _DIGITS.match(text) else ""
+        if not isinstance(text, str):
+            continue
+
+        is_numeric = _DIGITS.match(text)
+        pattern = _ADDRESS if is_numeric else _HOST
+        if not pattern.match(text):
+            hint = "; it has a scheme or a path" if "/" in text and not is_numeric else ""
             report.add(ADDRESS, node, f"{short(text)!r} is not an address, CIDR or host name{hint}")
 
 
-def _blocks(report: Report, spec: Node) -> None:
+def _check_blocks(report: Report, spec: Node) -> None:
+    """Checks the values in the blocks, such as ``delay`` and ``loss``."""
     delay = spec.get("delay")
     if delay:
         latency = timing.single(report, delay.get("latency"))
@@ -245,6 +256,7 @@ def _blocks(report: Report, spec: Node) -> None:
 
 
 def _percent(report: Report, node: Node | None) -> float | None:
+    """Returns a percentage; None if it is missing, not a string, or invalid. Reports an invalid one."""
     if node is None or not isinstance(node.value, str):
         return None
 

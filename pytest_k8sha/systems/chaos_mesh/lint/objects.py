@@ -84,6 +84,7 @@ STATUS = Rule(
 
 CHAOS_MESH = "Chaos Mesh 2.x"
 
+# The unit to suggest for a field that has a bare number.
 _UNITS = dict.fromkeys(("duration", "deadline", "timeOffset"), "s") | {"rate": "mbps", "size": "MB"}
 _UNITS |= dict.fromkeys(("latency", "jitter", "delay"), "ms")
 
@@ -127,8 +128,8 @@ def check(
         edits = replaced(node, f"{GROUP}/v1alpha1") if node is not None else ()
         report.add(VERSION, node, f"{short(version)!r} is not served", edits=edits)
 
-    name, namespace = _metadata(report, root)
-    canonical_kind = _kind(report, root, kind, bundle)
+    name, namespace = _check_metadata(report, root)
+    canonical_kind = _canonical_kind(report, root, kind, bundle)
     if canonical_kind is None:
         return None
 
@@ -148,7 +149,7 @@ def check(
             f"{canonical_kind} is known, but its fields are not checked",
         )
     elif spec := root.get("spec"):
-        _spec(
+        _check_spec(
             Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared),
             structured=False,
         )
@@ -158,7 +159,8 @@ def check(
     return canonical_kind, namespace, name
 
 
-def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
+def _canonical_kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
+    """Returns the kind as Chaos Mesh spells it, or None if there is no such kind. Reports a wrong one."""
     if kind in bundle.names:
         return kind
 
@@ -182,8 +184,8 @@ def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
     return None
 
 
-def _metadata(report: Report, root: Node) -> tuple[str, str]:
-    """Checks the name and namespace of the object."""
+def _check_metadata(report: Report, root: Node) -> tuple[str, str]:
+    """Checks the name, labels and annotations of the object. Returns its name and namespace."""
     meta = root.get("metadata")
     name = root.get("metadata", "name")
     generated = root.get("metadata", "generateName")
@@ -222,7 +224,7 @@ def _metadata(report: Report, root: Node) -> tuple[str, str]:
     return str(name.value) if name is not None else "", root.text("metadata", "namespace") or ""
 
 
-def _spec(subject: Subject, *, structured: bool) -> None:
+def _check_spec(subject: Subject, *, structured: bool) -> None:
     """Lints a spec and the specs embedded in it. ``structured`` means that its parent's schema check covered it."""
     inner_subjects = _embedded(subject)
     for inner in inner_subjects:
@@ -246,7 +248,7 @@ def _spec(subject: Subject, *, structured: bool) -> None:
         structure.check(subject.report, subject.spec, subject.bundle.kinds[subject.kind])
 
     for inner in inner_subjects:
-        _spec(inner, structured=True)
+        _check_spec(inner, structured=True)
 
 
 def _embedded(subject: Subject) -> list[Subject]:

@@ -150,7 +150,9 @@ NO_HTTP = Rule(
 )
 
 STEPS = ("Serial", "Parallel", "Suspend", "Task", "Schedule", "StatusCheck")
+"""The types of a template that are not experiments."""
 OWN_BLOCK = {**BLOCKS, "Task": "task", "Schedule": "schedule", "StatusCheck": "statusCheck"}
+"""The field that holds the content of a template, for each type that has one."""
 
 
 def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | None:
@@ -185,7 +187,8 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
     if kind is None or block is None:
         return None
 
-    length = units.duration(block.text("duration") or "x") if block.text("duration") else None
+    duration = block.text("duration")
+    length = units.duration(duration) if duration else None
     once = kind == "PodChaos" and block.text("action") in ONE_SHOT
     if parsed is not None and length is not None and length >= parsed.interval and not once:
         policy = spec.text("concurrencyPolicy") or "Forbid"
@@ -247,10 +250,10 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
 
     inner_specs = []
     for template in templates:
-        inner_specs += _template(subject, template)
+        inner_specs += _check_template(subject, template)
 
     if entry is not None and isinstance(entry.value, str) and entry.value in by_name:
-        _reach(subject, entry.value, by_name, references)
+        _check_reachability(subject, entry.value, by_name, references)
     return inner_specs
 
 
@@ -284,11 +287,12 @@ def _check_reference(report: Report, node: Node, templates: dict[str, Node]) -> 
 
 
 def _references(template: Node) -> list[Node]:
+    """Returns the nodes in which a template names other templates: its children, and the targets of its branches."""
     targets = (branch.get("target") for branch in template.members_at("conditionalBranches"))
     return [*template.members_at("children"), *filter(None, targets)]
 
 
-def _template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
+def _check_template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
     """Lints one template of a Workflow. Returns the kind and spec in it, if it has one."""
     report = subject.report
     kind = template.text("templateType")
@@ -331,7 +335,10 @@ def _check_control_flow(report: Report, template: Node) -> None:
 
 
 def _check_end_of_fault(subject: Subject, template: Node, block: Node | None) -> None:
-    """In a Workflow, the ``deadline`` of its template ends a fault. A ``duration`` is not allowed."""
+    """Reports a template whose fault has a ``duration``, or never ends.
+
+    In a Workflow, the ``deadline`` of its template ends a fault. A ``duration`` is not allowed.
+    """
     report = subject.report
     kind = template.text("templateType")
     deadline = template.get("deadline")
@@ -375,11 +382,12 @@ def _to_deadline(subject: Subject, template: Node, block: Node, duration: Node) 
     return (Edit(after, after, f"{indent}deadline: {text}{subject.report.newline}"), *removals)
 
 
-def _reach(
+def _check_reachability(
     subject: Subject, entry: str, names: dict[str, Node], references: dict[str, list[Node]]
 ) -> None:
     """Reports cycles and unreachable templates."""
     report = subject.report
+    # A depth-first search. Each template is pushed a second time, to leave it after its children.
     done = set[str]()
     ancestors = set[str]()
     stack: list[tuple[str, Node | None, bool]] = [(entry, None, False)]
@@ -405,6 +413,7 @@ def _reach(
 
 
 def status_check(subject: Subject) -> None:
+    """Lints a StatusCheck."""
     report = subject.report
     spec = subject.spec
     if spec.get("http") is None:
@@ -416,6 +425,7 @@ def status_check(subject: Subject) -> None:
     if url is not None and isinstance(url.value, str) and not _is_url(url.value):
         report.add(URL, url, f"{short(url.value)!r} is not an absolute URL with http or https")
     if code is not None and isinstance(code.value, str):
+        # A code such as 200, or a range such as 200-299.
         ends = code.value.split("-")
         valid = len(ends) <= 2 and all(
             re.fullmatch(r"[0-9]{1,3}", end, re.ASCII) and int(end) > 0 for end in ends

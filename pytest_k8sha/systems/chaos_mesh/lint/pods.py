@@ -109,6 +109,7 @@ CLOCKS = frozenset(
 
 
 def pod(subject: Subject) -> None:
+    """Lints a PodChaos."""
     report = subject.report
     spec = subject.spec
     action = subject.action
@@ -133,6 +134,7 @@ def stress(subject: Subject) -> None:
     stressors = spec.get("stressors")
     raw = spec.get("stressngStressors")
 
+    # vm is the name of 1.x for memory, which `legacy` reports.
     has_stressor = any(spec.get("stressors", name) for name in ("cpu", "memory", "vm"))
     has_none = not has_stressor and (raw is None or raw.value == "")
     # The schema check reports stressors of another type.
@@ -179,6 +181,7 @@ def _check_memory_size(report: Report, memory: Node) -> None:
 
 
 def time(subject: Subject) -> None:
+    """Lints a TimeChaos."""
     report = subject.report
     spec = subject.spec
     if timing.parsed(report, spec.get("timeOffset"), OFFSET) == 0:
@@ -190,6 +193,7 @@ def time(subject: Subject) -> None:
 
 
 def kernel(subject: Subject) -> None:
+    """Lints a KernelChaos."""
     report = subject.report
     request = subject.spec.get("failKernRequest")
     if request is None or not isinstance(request.value, dict):

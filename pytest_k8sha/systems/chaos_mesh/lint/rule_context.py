@@ -1,7 +1,10 @@
 """The input of a rule: one experiment, standalone or embedded in another object.
 
-A rule is a function that takes a `Subject`, and calls ``subject.report.add`` with a `Rule` and the YAML node at fault.
-`objects.RULES` lists the functions of each kind.
+A rule is a function that takes a `Subject`, and calls ``subject.report.add`` with a `Rule` and the YAML node at
+fault. `objects.RULES` lists the functions of each kind.
+
+Besides ``add``, a rule may call ``report.explain(node)``, so that the schema check does not report the same node
+again. ``key=True`` puts a finding at the key of a node instead of its value.
 """
 
 from __future__ import annotations

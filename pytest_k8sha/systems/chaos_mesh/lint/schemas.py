@@ -42,7 +42,7 @@ def from_folder(folder: Path) -> Bundle:
 
         try:
             for document in documents:
-                kinds |= _crds(document)
+                kinds |= _shapes_of_crds(document)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             problems.append(
                 FileProblem(
@@ -66,12 +66,16 @@ def from_folder(folder: Path) -> Bundle:
     )
 
 
-def _crds(document: Any) -> dict[str, Shape]:
+def _shapes_of_crds(document: Any) -> dict[str, Shape]:
     """Maps each kind to the shape of its spec, for a Chaos Mesh CRD or a list of them."""
     if not isinstance(document, dict):
         return {}
     if isinstance(document.get("items"), list):
-        return {kind: shape for item in document["items"] for kind, shape in _crds(item).items()}
+        return {
+            kind: shape
+            for item in document["items"]
+            for kind, shape in _shapes_of_crds(item).items()
+        }
 
     spec = document.get("spec")
     if (

@@ -151,25 +151,23 @@ FIELDS = frozenset(
 
 def check(subject: Subject) -> None:
     """Checks the selector, mode and value of an experiment, and those of the ``target`` of a NetworkChaos."""
-    _mode(subject.report, subject.spec)
+    _check_mode(subject.report, subject.spec)
     selector = subject.spec.get("selector")
     if selector and isinstance(selector.value, dict):
-        _selector(subject, selector, subject.spec, hits=True)
+        _check_selector(subject, selector, subject.spec, hits=True)
     if subject.kind == "NetworkChaos" and (target := subject.spec.get("target")):
-        _mode(subject.report, target)
+        _check_mode(subject.report, target)
         chosen = target.get("selector")
         if chosen and isinstance(chosen.value, dict):
             # A partition drops packets at both ends; other actions modify the target only for traffic from it.
-            hits = subject.action == "partition" or subject.spec.text("direction") in {
-                "from",
-                "both",
-            }
-            _selector(subject, chosen, target, hits=hits)
+            is_incoming = subject.spec.text("direction") in {"from", "both"}
+            hits = subject.action == "partition" or is_incoming
+            _check_selector(subject, chosen, target, hits=hits)
     if subject.kind == "KernelChaos" and (containers := subject.spec.get("containerNames")):
         subject.report.add(NO_CONTAINERS, containers, "KernelChaos does not use it", key=True)
 
 
-def _mode(report: Report, holder: Node) -> None:
+def _check_mode(report: Report, holder: Node) -> None:
     """Checks that ``value`` suits ``mode``."""
     mode = holder.text("mode")
     value = holder.get("value")
@@ -200,23 +198,24 @@ def _check_amount(report: Report, node: Node, *, is_percentage: bool) -> None:
         report.add(VALUE, node, f"{text!r} is not at least 1")
 
 
-def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> None:
-    """Lints a selector. ``holder`` is the mapping that has it, with its ``mode``."""
+def _check_selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> None:
+    """Lints a selector. ``holder`` is the mapping that has it, with its ``mode``. ``hits`` means that the selected
+    pods are modified, and are not only the other side of a network fault."""
     report = subject.report
     pods = selector.get("pods")
     filters = [name for name in FILTERS if _has_value(selector.get(name))]
 
-    _namespaces(subject, selector, pods, hits=hits)
+    _check_namespaces(subject, selector, pods, hits=hits)
     if pods is not None and isinstance(pods.value, dict):
-        _pods(report, pods, filters, hits=hits)
+        _check_pods(report, pods, filters, hits=hits)
     elif not filters:
         _check_unfiltered(subject, selector, holder, hits=hits)
     _check_nodes(report, selector)
 
     allowed_phases = PHASES if subject.action == "pod-kill" else {"Running"}
-    _fields(report, selector, allowed_phases)
-    _phases(report, selector, allowed_phases)
-    _labels(report, selector)
+    _check_fields(report, selector, allowed_phases)
+    _check_phases(report, selector, allowed_phases)
+    _check_labels(report, selector)
 
 
 def _has_value(node: Node | None) -> bool:
@@ -245,7 +244,8 @@ def _check_nodes(report: Report, selector: Node) -> None:
             report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
 
 
-def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bool) -> None:
+def _check_namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bool) -> None:
+    """Reports missing, invalid and system namespaces."""
     report = subject.report
     namespaces = selector.get("namespaces")
     if namespaces is None or not namespaces.value:
@@ -269,7 +269,8 @@ def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bo
                 report.add(SYSTEM, node, f"{node.value!r} is a system namespace")
 
 
-def _pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None:
+def _check_pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None:
+    """Lints ``selector.pods``, which maps each namespace to names of pods. ``filters`` are the other filters in use."""
     if pods.value and filters:
         report.add(OVERRIDDEN, pods, f"it overrides {', '.join(filters)}", key=True)
 
@@ -292,7 +293,8 @@ def _pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None
             report.add(NAME, name, f"{name.value[:60]!r} cannot be the name of a pod")
 
 
-def _fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
+def _check_fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
+    """Reports ``fieldSelectors`` that pods do not have, or that contradict the rest of the selector."""
     fields = selector.get("fieldSelectors")
     if fields is None:
         return
@@ -302,6 +304,7 @@ def _fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
             report.add(FIELD, node, f"pods cannot be selected by {name[:60]!r}", key=True)
 
     limits = {"metadata.namespace": selector.get("namespaces")}
+    # nodeSelectors add further nodes, so with them a node outside of `nodes` is no contradiction.
     if selector.get("nodeSelectors") is None:
         limits["spec.nodeName"] = selector.get("nodes")
 
@@ -321,7 +324,8 @@ def _fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
         report.add(PHASE, phase, f"pods in phase {phase.raw!r} cannot be injected")
 
 
-def _phases(report: Report, selector: Node, allowed_phases: set[str]) -> None:
+def _check_phases(report: Report, selector: Node, allowed_phases: set[str]) -> None:
+    """Checks ``podPhaseSelectors``, in which ``!Failed`` excludes a phase."""
     phases = selector.get("podPhaseSelectors")
     if phases is None or not phases.texts:
         return
@@ -335,13 +339,13 @@ def _phases(report: Report, selector: Node, allowed_phases: set[str]) -> None:
                 PHASE, node, f"{bare[:40]!r} is not a pod phase: {', '.join(sorted(PHASES))}"
             )
 
-    if (
-        selected and selected <= PHASES and not selected & allowed_phases
-    ) or allowed_phases <= unwanted:
+    selects_only_others = selected and selected <= PHASES and not selected & allowed_phases
+    excludes_all_allowed = allowed_phases <= unwanted
+    if selects_only_others or excludes_all_allowed:
         report.add(PHASE, phases, "running pods are left out", key=True)
 
 
-def _labels(report: Report, selector: Node) -> None:
+def _check_labels(report: Report, selector: Node) -> None:
     """Checks the combined conditions on each label: the values that they allow, forbid and require."""
     allowed: dict[str, set[str]] = {}
     forbidden: dict[str, set[str]] = {}
@@ -363,7 +367,7 @@ def _labels(report: Report, selector: Node) -> None:
         if (
             label is None
             or operator is None
-            or not _expression(report, node, label, operator, values)
+            or not _check_expression(report, node, label, operator, values)
         ):
             continue
 
@@ -390,7 +394,9 @@ def _labels(report: Report, selector: Node) -> None:
             )
 
 
-def _expression(report: Report, node: Node, key: str, operator: str, chosen: Node | None) -> bool:
+def _check_expression(
+    report: Report, node: Node, key: str, operator: str, chosen: Node | None
+) -> bool:
     """Reports an invalid expression. Returns whether it is valid."""
     operator_node = node.get("operator")
     if operator not in OPERATORS:

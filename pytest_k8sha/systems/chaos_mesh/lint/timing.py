@@ -82,26 +82,27 @@ EMPTY = Rule(
 
 
 def check(subject: Subject) -> None:
+    """Checks the ``duration`` of an experiment."""
     report = subject.report
     spec = subject.spec
     node = spec.get("duration")
     if subject.host == "Workflow":
         return  # a duration is not allowed there; the Workflow rules report it
 
-    once = subject.kind == "PodChaos" and subject.action in ONE_SHOT
+    is_one_shot = subject.kind == "PodChaos" and subject.action in ONE_SHOT
     if node is None:
         if subject.kind == "PodChaos" and subject.action == "pod-failure":
             report.add(
                 POD_FAILURE, spec.get("action"), "without duration it lasts until it is deleted"
             )
-        elif not once:
+        elif not is_one_shot:
             message = "it lasts until it is deleted"
             if subject.host == "Schedule":
                 message = (
                     "each run lasts until it is deleted, and with Forbid there is no second one"
                 )
             report.add(ABSENT, spec, message, key=True)
-    elif once:
+    elif is_one_shot:
         report.add(UNUSED, node, f"{subject.action} happens once", key=True)
     elif node.value == "":
         report.add(EMPTY, node, "an empty duration counts as none: the experiment never expires")
