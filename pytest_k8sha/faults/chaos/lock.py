@@ -124,8 +124,7 @@ class ClusterLock:
         server."""
         path = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/{NAME}"
         while not self._released.wait(self._seconds / 3):
-            # The time is the server's at the acquisition plus what has elapsed here, so no request is needed for
-            # it.
+            # The server's time at the acquisition, plus what has elapsed here since.
             renewed = _stamp(self._acquired_at + self._since.spent)
             body = {"metadata": {"uid": self._uid}, "spec": {"renewTime": renewed}}
             try:

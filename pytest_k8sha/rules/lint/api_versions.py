@@ -87,13 +87,9 @@ def not_served(version: str, kind: str) -> NotServed | None:
 
     if kind in SERVED:
         misspelt = get_close_matches(group.lower(), [group_of(SERVED[kind])], cutoff=0.9)
-        # The group of a custom resource contains a dot.
-        if (
-            "." in group
-            and group not in GROUPS
-            and not misspelt
-            and not object_types.class_of(version, kind)
-        ):
+        # A custom resource may have the name of a built-in kind. Its group contains a dot.
+        may_be_custom = "." in group and group not in GROUPS and not misspelt
+        if may_be_custom and not object_types.class_of(version, kind):
             return None
 
         message = f"no current Kubernetes serves {kind} as {version}"
@@ -107,14 +103,15 @@ def read_as_served(root: Node, version: str, kind: str) -> str:
     """Returns the served class with which an object can be checked, if any. An Ingress gets the fields of v1."""
     if kind == "Ingress":
         _convert_backends(root)
-    is_same = kind in {*UNCHANGED, "Ingress"} or (version, kind) == (
-        "autoscaling/v2beta2",
-        "HorizontalPodAutoscaler",
-    )
-    return class_of(SERVED[kind], kind) if is_same else ""
+
+    is_last_beta = kind == "HorizontalPodAutoscaler" and version == "autoscaling/v2beta2"
+    has_same_fields = kind in {*UNCHANGED, "Ingress"} or is_last_beta
+    return class_of(SERVED[kind], kind) if has_same_fields else ""
 
 
 def _convert_backends(node: Node) -> None:
+    """Rewrites a beta Ingress in place with the fields of v1: ``serviceName`` and ``servicePort`` become
+    ``service``, ``spec.backend`` becomes ``defaultBackend``, and each path gets a ``pathType``."""
     fields = node.entries
     new = partial(Node, field=node.field, mark=(node.line, node.column), end=node.end)
     for child in (*fields.values(), *node.members):

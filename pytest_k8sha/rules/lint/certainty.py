@@ -48,6 +48,7 @@ def is_certain(
 
 
 def _source(finding: LintFinding, applied: ManifestSet) -> Manifest | None:
+    """Returns the manifest that a finding is about."""
     return next(
         (manifest for manifest in applied.manifests if manifest.ref == finding.object), None
     )
@@ -91,20 +92,25 @@ def _allows_change(rule: Mapping[str, list[str]], name: str) -> bool:
 
 
 def _is_unused_volume(finding: LintFinding, applied: ManifestSet) -> bool:
-    """The kubelet does not set up a volume that no container mounts."""
+    """Whether a finding is about a volume that no container mounts. The kubelet does not set up such a volume."""
     pod, separator, rest = finding.field.partition(".volumes[")
     source = _source(finding, applied)
     if not separator or source is None or "." in source.group:
         return False
 
-    volume = source.node(f"{pod}.volumes[{rest.partition(']')[0]}]")[0].text("name")
+    index, _, _ = rest.partition("]")
+    node, _ = source.node(f"{pod}.volumes[{index}]")
+    volume = node.text("name")
     return volume not in _values(source, pod + ".{containers,initContainers}[].volumeMounts[].name")
 
 
 def _is_claimed_twice(
     finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]
 ) -> bool:
-    """Only objects of one file, chart or kustomization are sure to go to the same cluster."""
+    """Whether another object of the same cluster has the value that only one can have, such as a node port.
+
+    Only objects of one file, chart or kustomization are sure to go to the same cluster.
+    """
     source = _source(finding, applied)
     path = without_indexes(finding.field)
     if source is None or (source.kind, path) not in _EXCLUSIVE:

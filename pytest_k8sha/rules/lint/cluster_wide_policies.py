@@ -29,17 +29,21 @@ _KINDS = [
 
 
 def denies_system(at: FieldPath, direction: str) -> Finding:
+    """Returns the finding for a rule that denies all ``ingress`` or ``egress`` traffic of all pods."""
     message = f"it denies the {direction} of all pods, including DNS in kube-system, and no policy here exempts them"
     return CUTS_OFF_SYSTEM.failed(f"denies-system:{direction}", at, message)
 
 
 def _is_everything(peer: Object) -> bool:
-    selectors = (
-        [peer["namespaces"]] if "namespaces" in peer else list((peer.get("pods") or {}).values())
-    )
-    is_all_pods = bool(selectors) and not any(
-        any((selector or {}).values()) for selector in selectors
-    )
+    """Whether a subject or a peer of an admin policy matches all pods, or all IPv4 addresses."""
+    if "namespaces" in peer:
+        selectors = [peer["namespaces"]]
+    else:
+        # `pods` has a namespaceSelector and a podSelector.
+        selectors = list((peer.get("pods") or {}).values())
+
+    has_condition = any(any((selector or {}).values()) for selector in selectors)
+    is_all_pods = bool(selectors) and not has_condition
     return is_all_pods or "0.0.0.0/0" in (peer.get("networks") or ())
 
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.files import Text
     from pytest_k8sha.rules.workloads.objects import Object
 
+# Matches a value that starts with an expression of a template engine, as in "url: {{ .Values.url }}".
 _TEMPLATE = re.compile(r"[:-] +\{\{")
 
 
@@ -142,16 +143,16 @@ def _format_of(text: str) -> ConfigFormat | None:
 def _mistakes(
     config_format: ConfigFormat, documents: list[tree.Document], scope: Scope
 ) -> Iterator[tuple[Finding, tree.Node]]:
+    """Yields the findings of a format's rule for each document, with the node that each is about."""
     for root in (document.root for document in documents if document.root.entries):
         at = FieldPath(root.plain(), node=root)
         mistakes = list[Finding]()
         try:
             mistakes.extend(config_format.mistakes(at, scope))
         except (AttributeError, LookupError, TypeError, ValueError):
-            message, remedy = (
-                "a field has an unexpected type, so the rest was not checked",
-                "correct its type",
-            )
+            # No schema has validated the file. The findings before the error are kept.
+            message = "a field has an unexpected type, so the rest was not checked"
+            remedy = "correct its type"
             mistakes.append(
                 config_format.invalid.failed("wrong-type", at, message, remedy, "warning")
             )

@@ -51,6 +51,8 @@ _RELATION = re.compile(
 
 @dataclass(frozen=True)
 class Violation:
+    """A constraint that the field at ``node`` violates. ``code`` is its cause code."""
+
     node: Node
     code: str
     message: str
@@ -74,6 +76,7 @@ def _violations(node: Node, shape: Shape) -> dict[str, list[Violation]]:
     """Returns what an object violates, for each section of the table."""
     violated: dict[str, list[Violation]] = {"refused": [], "warned": []}
     pending = [(node, shape)]
+    # The list grows during the loop, so that every nested mapping with a class is visited.
     for parent, schema in pending:
         for section, check in _checks_of(schema.name):
             violated[section] += check(parent)
@@ -354,12 +357,12 @@ def _parses(parse: Callable[[str], object], value: str) -> bool:
 
 
 def _network(text: str) -> Any:
-    """The API server accepts leading zeros in an address."""
+    """Parses an address or a CIDR. Leading zeros are dropped first, because the API server accepts them."""
     return ip_network(re.sub(r"\b0+(?=\d)", "", text.strip()), strict=False)
 
 
 def _is_time_zone(name: str) -> bool:
-    """Without a time zone database on this machine, any name may be one."""
+    """Whether a name is a time zone. Without a time zone database on this machine, any name may be one."""
     from zoneinfo import ZoneInfo
 
     return _parses(ZoneInfo, name) or not _parses(ZoneInfo, "Europe/London")
@@ -376,6 +379,7 @@ def _check_values(
     of_keys: bool,  # noqa: FBT001
     node: Node,
 ) -> list[Violation]:
+    """Reports the values at a path, or with ``of_keys`` their keys, that fail ``test``. Placeholders are not judged."""
     violated: list[Violation] = []
     direct = node.value.get(path)
     if direct and type(direct.value) not in _NESTED and test(direct.value):
@@ -482,6 +486,8 @@ def _check_comparison(path: str, verb: str, paths: list[str], node: Node) -> Ite
 
 @lru_cache(maxsize=1024)
 def _order(left: str, right: str) -> int | None:
+    """Compares two quantities, and returns -1, 0 or 1. None if either is not a quantity, or has a long exponent or a
+    leading zero."""
     if not all(
         quantity.is_quantity(text) and not re.search(r"[eE].{3}|^0\d", text)
         for text in (left, right)
@@ -515,6 +521,7 @@ def _check_reference(path: str, verb: str, paths: list[str], node: Node) -> Iter
 
 
 def _check_selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+    """Checks that the label selector at ``path`` is not empty, and matches the labels at the other path."""
     for selector in _nodes(node, path):
         labels = _nodes(node, paths[0])
         required = selector.plain()
@@ -533,6 +540,7 @@ def _check_selects(path: str, _: str, paths: list[str], node: Node) -> Iterator[
 
 
 def _check_within(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+    """Checks that each CIDR at ``path`` is a smaller part of the CIDR at the other path."""
     for item in _items_at(node, path):
         with suppress(ValueError):  # the format has a constraint of its own
             inner, outer = _network(item.value), _network(node.text(paths[0]) or "")
@@ -544,6 +552,7 @@ def _check_within(path: str, _: str, paths: list[str], node: Node) -> Iterator[V
 
 
 def _check_reserved(path: str, _: str, paths: list[str], node: Node) -> Iterator[Violation]:
+    """Checks that each request for huge pages or an extended resource has an equal limit."""
     for name, request in node.value[path].entries.items():
         if name.startswith("hugepages-") or ("/" in name and "kubernetes.io/" not in name):
             limit = node.get(paths[0], name)

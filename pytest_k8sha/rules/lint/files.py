@@ -132,6 +132,7 @@ def _add_file(result: Texts, file: Path, argument: Path) -> None:
 
 
 def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
+    """Adds the rendered text of a package. If it has none, adds those of its files that are deployed as they are."""
     package = rendering.package
     namespace = rendering.release.namespace
     result.problems += package.problems
@@ -145,24 +146,23 @@ def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering
         result.texts.append(Text(name, text, group=group, namespace=namespace, rendering=rendering))
         return
 
-    local = package.unchanged if rendering.release.variables is None else {}
+    unchanged = package.unchanged if rendering.release.variables is None else {}
     if rendering.obstacle:
         result.complete = False
-        group.complete &= not local
+        group.complete &= not unchanged
         result.skipped.append(unrendered.not_checked(package, rendering.obstacle))
 
     for file in package.manifests:
         try:
-            text, target = source.read(file), local.get(file)
+            text = source.read(file)
         except FileProblems as error:
             result.problems += error.problems
             continue
 
-        if (
-            not rendering.obstacle
-            or target == ""
-            or (target and {*_NAMESPACE.findall(text)} <= {target})
-        ):
+        # The namespace that the kustomization gives the file; None if it may change the file in another way.
+        target = unchanged.get(file)
+        is_unchanged = target == "" or (target and {*_NAMESPACE.findall(text)} <= {target})
+        if not rendering.obstacle or is_unchanged:
             result.texts.append(
                 Text(str(file), text, explicit=False, group=group, namespace=target or namespace)
             )

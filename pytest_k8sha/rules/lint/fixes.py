@@ -82,6 +82,7 @@ class Fixer:
         inventory = self._applied.inventory
         replicas = inventory.wanted(workload)
         allowed = [self._allowed(budget) for budget in inventory.budgets_of(workload)]
+        # Without a budget, the limit is the default of 25 %. One replica must always stay.
         value = min(replicas - 1, *allowed or [max(1, replicas // 4)])
         if scaled(node.value, replicas, up=False) <= max(value, 0):
             return Fix()
@@ -140,6 +141,7 @@ class Fixer:
         return self._disruptions[id(budget)]
 
     def _volumes(self, workload: Workload) -> Iterator[str]:
+        """Yields the reasons why the volumes of a workload may keep a new pod from starting."""
         for volume in workload.pod.get("volumes") or []:
             claim = (volume.get("persistentVolumeClaim") or {}).get("claimName")
             if claim and (workload.namespace, claim) not in self._shareable_claims:
@@ -184,11 +186,8 @@ def edits_for(manifest: Manifest, check: str, result: Finding) -> tuple[Edit, ..
     finding = LintFinding(
         manifest.path, 0, 0, rules.rule_of(check), "note", field, result.seen, result.remedy
     )
-    return (
-        Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT))
-        .with_fix(finding, manifest)
-        .edits
-    )
+    fixer = Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT))
+    return fixer.with_fix(finding, manifest).edits
 
 
 def without_untested_edits(finding: LintFinding) -> LintFinding:
@@ -218,6 +217,7 @@ def _exclusive_placement(workload: Workload) -> Iterator[str]:
 
 
 def _binding_constraints(workload: Workload) -> list[Object]:
+    """Returns the topology spread constraints that can keep a pod from being scheduled."""
     constraints = workload.pod.get("topologySpreadConstraints") or []
     return [
         constraint
@@ -264,7 +264,8 @@ def _write(path: Path, findings: list[LintFinding]) -> list[LintFinding]:
         changed = {_LIST_PARTS.sub("", field) for _, field, _ in _scalars(text) ^ _scalars(new)}
         return bool(changed) and changed <= intended
 
-    new = text_edits.fixed(text, chosen, split(text)[1], is_safe)
+    _, newline = split(text)
+    new = text_edits.fixed(text, chosen, newline, is_safe)
     if new is None:
         return []
 

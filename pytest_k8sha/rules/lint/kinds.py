@@ -62,7 +62,10 @@ def shape_of(class_name: str) -> Shape:
 
 
 def rated(finding: LintFinding, shape: Shape) -> LintFinding:
-    """An unknown field is broken if the kind has it elsewhere or in a similar spelling. Any other may be newer."""
+    """Returns the finding about an unknown field, with the place where the kind has such a field.
+
+    An unknown field is broken if the kind has it elsewhere or in a similar spelling. Any other may be newer.
+    """
     name = finding.field.rpartition(".")[2]
     paths = dict(_paths(shape, ""))
     candidates = [path for path, last in paths.items() if last == name]
@@ -76,6 +79,7 @@ def rated(finding: LintFinding, shape: Shape) -> LintFinding:
 
 
 def _paths(shape: Shape, prefix: str) -> Iterator[tuple[str, str]]:
+    """Yields the path and the name of every field of a shape, except for those of a status."""
     for name, below in shape.fields.items():
         if name != "status":
             yield prefix + name, name

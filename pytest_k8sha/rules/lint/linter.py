@@ -258,7 +258,7 @@ def _add_by_file(result: Result, findings: list[LintFinding], texts: Texts) -> N
 
 
 def _order_in_file(finding: LintFinding) -> tuple[bool, int, int, str]:
-    """What cannot be read comes first."""
+    """Returns the sort key of a finding: by position, but what cannot be read comes first."""
     return finding.rule is not objects.UNREADABLE, finding.line, finding.column, finding.rule.id
 
 
@@ -280,6 +280,7 @@ def _has_unchecked_manifests(
 
 
 def _unreadable(problem: FileProblem) -> LintFinding:
+    """Returns the finding for an input that cannot be read, with a cause code for a folder and for a missing path."""
     path = problem.path
     line = problem.line
     finding = objects.UNREADABLE.finding(path, line, int(line > 0), problem.field, problem.message)

@@ -14,6 +14,7 @@ from pytest_k8sha.rules.lint.skipped import Skipped
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io import tree
 
+# Matches one step of a path: "[name=web]", "[0]" or a key.
 _STEP = re.compile(r"\[name=([^\]]*)\]|\[(\d+)\]|([^.\[\]]+)")
 _steps = lru_cache(maxsize=1024)(_STEP.findall)
 

@@ -65,6 +65,8 @@ class ManifestSet:
     """Namespaces with custom resources whose controllers may create pods and Services."""
 
     def __post_init__(self) -> None:
+        """Gives each object its namespace, and sorts it into the inventory: as a workload, a pod, or what refers to
+        them."""
         pods: list[Object] = []
         custom_workloads: dict[WorkloadKind, list[Object]] = {}
         inventory = self.inventory
@@ -107,6 +109,7 @@ class ManifestSet:
         for entry, objects in custom_workloads.items():
             inventory.workloads = entry.add_workloads(inventory.workloads, objects)
             resolved = {id(workload.obj) for workload in inventory.workloads}
+            # A custom workload that could not be resolved still creates pods, which no template shows.
             self.foreign |= {
                 obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved
             }
@@ -250,12 +253,9 @@ def _template(obj: Object) -> Object:
         spec = job.get("spec") or {}
 
     template = spec.get("template")
-    shown = (
-        isinstance(template, dict)
-        and isinstance(template.get("spec"), dict)
-        and template["spec"].get("containers")
-    )
-    return template if isinstance(template, dict) and shown else {}
+    if not isinstance(template, dict) or not isinstance(template.get("spec"), dict):
+        return {}
+    return template if template["spec"].get("containers") else {}
 
 
 def _pod(obj: Object, template: Object) -> Object:

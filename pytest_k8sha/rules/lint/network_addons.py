@@ -229,6 +229,7 @@ def _tolerates_not_ready(pod: Pod) -> bool:
 
 
 def _update_needs_spare_node(pod: Pod) -> bool:
+    """Whether a rolling update of pods on the host network must start a new pod before it stops an old one."""
     strategy = value_at(pod.owner, "spec.strategy") or {}
     unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
     is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
@@ -240,7 +241,10 @@ def _update_needs_spare_node(pod: Pod) -> bool:
 def unknown_fields(
     fields: Object, allowed: Collection[str], at: FieldPath, rule: Rule
 ) -> Iterator[Finding]:
-    """On a cluster, the API server has removed them. A later release may add a field, so these are warnings."""
+    """Reports the fields of a mapping that are not ``allowed``.
+
+    On a cluster, the API server has removed them. A later release may add a field, so these are warnings.
+    """
     for name in fields:
         if name not in allowed:
             remedy = f"remove it, or use one of {', '.join(sorted(allowed))}"

@@ -88,6 +88,8 @@ def _entry_in_source(entry: Skipped, origins: dict[str, _Origin]) -> Skipped:
 
 
 class _Origin:
+    """Maps positions in the text of one rendering back to the files of its package."""
+
     def __init__(self, rendering: Rendering) -> None:
         self._rendering = rendering
         self._package = rendering.package
@@ -110,23 +112,30 @@ class _Origin:
         return [(file, document.root) for file in files for document in parsed(text_of(file))[0]]
 
     def _steps(self, line: int, column: int, name: str) -> Steps:
+        """Returns the way from its object to the field ``name`` at a position of the rendered text."""
         index = bisect_right(self._roots, line - 1, key=lambda root: root.line)
-        steps: Steps = [("", self._roots[index - 1])] if index else []
-        while steps and not (steps[-1][1].key and steps[-1][1].key_place == (line, column)):
-            node = steps[-1][1]
+        if not index:
+            return []
+
+        # Descend into the last child that starts at or before the position.
+        place = (line, column)
+        node = self._roots[index - 1]
+        steps: Steps = [("", node)]
+        while not (node.key and node.key_place == place):
             children: Steps = [*node.entries.items(), *enumerate(node.members)]
-            before = [child for child in children if child[1].key_place <= (line, column)]
+            before = [(step, child) for step, child in children if child.key_place <= place]
             if not before:
                 break
-            steps.append(before[-1])
+            step, node = before[-1]
+            steps.append((step, node))
 
-        # A mapping starts where its first key does.
-        is_parent = (
-            len(steps) > 1
-            and steps[-2][1].place == (line, column)
-            and not name.endswith(str(steps[-1][0]))
-        )
-        return steps[:-1] if is_parent and steps[-1][1].key else steps
+        if len(steps) == 1 or not node.key:
+            return steps
+
+        # A mapping starts where its first key does, so only the name tells which of the two is meant.
+        (_, parent), (last_step, _) = steps[-2:]
+        is_parent = parent.place == place and not name.endswith(str(last_step))
+        return steps[:-1] if is_parent else steps
 
     def why_unknown(self, finding: LintFinding, path: str) -> str:
         """Returns the reason if a finding depends on something that only the cluster has."""

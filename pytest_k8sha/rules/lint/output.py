@@ -63,6 +63,7 @@ def _with_count(name: str, count: int) -> str:
 
 
 def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
+    """Returns the result for JSON output, with what was not checked."""
     unknown = [
         {"rule": rule, "subject": subject, "reason": reason}
         for rule, subject, reason in result.unknown

@@ -70,6 +70,7 @@ def descriptions() -> dict[str, dict[str, Any]]:
 
 
 def markdown() -> str:
+    """Returns the reference page of all rules."""
     parts = [PREFACE]
     for rule, reads in rules().items():
         parts += [

@@ -41,6 +41,7 @@ class Renderings:
 
 @lint_rule(NOT_RENDERABLE, files="charts and kustomizations")
 def judge(renderings: Iterable[Rendering]) -> Renderings:
+    """Sorts the outcomes of all renderings, and makes a finding of each failure."""
     result = Renderings()
     for rendering in renderings:
         outcome = rendering.outcome

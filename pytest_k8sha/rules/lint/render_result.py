@@ -21,9 +21,12 @@ class Status(Enum):
 
 @dataclass(frozen=True)
 class RenderResult:
-    """``text`` has the rendered manifests, and ``reason`` says why there are none. ``position`` is the file and line
-    at which the program stopped, if that is known. ``command`` renders the package by hand. ``hint`` adds to
-    the remedy."""
+    """The outcome of one attempt to render a package.
+
+    ``text`` has the rendered manifests, and ``reason`` says why there are none. ``position`` is the file and line at
+    which the program stopped, if that is known. ``command`` renders the package by hand. ``hint`` adds to the
+    remedy.
+    """
 
     status: Status
     reason: str = ""

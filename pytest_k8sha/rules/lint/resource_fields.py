@@ -16,8 +16,11 @@ from pytest_k8sha.rules.lint.engine.shapes import Shape, read_bundle
 
 @dataclass(frozen=True, eq=False)
 class ResourceFields:
-    """``file`` has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any
-    type. Under ``versions`` it has the apiVersion that each kind is described for."""
+    """The fields of a system's custom resources.
+
+    ``file`` has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any
+    type. Under ``versions`` it has the apiVersion that each kind is described for.
+    """
 
     file: Path
     groups: tuple[str, ...]
@@ -36,7 +39,7 @@ class ResourceFields:
         }
 
     def describes(self, version: str, kind: str) -> bool:
-        """A kind may be listed under several versions. `versions` then has the last one."""
+        """Whether the file describes a kind in this version. If it lists several, `versions` has only the last."""
         return kind in self._data["versions"].get(version, ())
 
     @cached_property
@@ -71,6 +74,7 @@ def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:
 
 
 def _with_any(source: Any) -> Any:
+    """Returns the content of the file with the type ``any`` for each field without a value."""
     if isinstance(source, dict):
         return {name: _with_any(value) for name, value in source.items()}
     if isinstance(source, list):

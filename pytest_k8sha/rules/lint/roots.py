@@ -1,4 +1,9 @@
-"""Renders the roots of a repository, follows their releases, and groups what is deployed together."""
+"""Renders the roots of a repository, follows their releases, and groups what is deployed together.
+
+A *root* is a chart or kustomization that no other one includes. A *release* is an object, such as a Flux
+Kustomization or an Argo CD Application, that deploys a folder. For example, the root ``clusters/prod`` has a release
+for ``apps/prod``: both are rendered, and form one `Group`. ``apps/prod`` then gets no group of its own.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +37,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.render_result import RenderResult
 
 MAX_RELEASES = 1000
-# ten times as fast as with ^.
+# Matches the apiVersion of a custom resource. With \n it is ten times as fast as with ^.
 _CUSTOM_GROUP = re.compile(r"\napiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/")
+# Matches ${NAME} and ${NAME:=default}, unless it is escaped as $${NAME}.
 _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
 
 
@@ -55,6 +61,7 @@ class Rendering:
 
     @property
     def obstacle(self) -> str:
+        """Why it was not rendered; empty if it was, or needs no rendering. Waits for the renderer."""
         if not self.output:
             return ""
         return renderers.explanation(self.output.result())
@@ -67,7 +74,7 @@ class Rendering:
         return _VARIABLE.sub(self._value_of, self.output.result().text)
 
     def _value_of(self, variable: re.Match[str]) -> str:
-        """A variable that the release does not define stays as it is."""
+        """Returns the text for one variable. A variable that the release does not define stays as it is."""
         name, default = variable.groups()
         values = self.release.variables or {}
         if name not in values:
@@ -110,6 +117,7 @@ class Group:
         return [obj for rendering in self.renderings for obj in rendering.objects(kind)]
 
     def add_unknown(self, release: Release) -> None:
+        """Records a release whose objects are unknown. Without a namespace, they may be in any."""
         self.foreign.add(release.namespace)
         self.complete &= bool(release.namespace)
 
@@ -157,7 +165,10 @@ def _without_deployed(candidates: list[Group]) -> list[Group]:
 
 @dataclass
 class _Repository:
-    """Without a Git repository, a path is searched for only within the folders ``tops``."""
+    """Renders packages in a pool of threads, each only once, and follows their releases.
+
+    Without a Git repository, a path is searched for only within the folders ``tops``.
+    """
 
     cleanup: ExitStack
     tops: Sequence[Path]
@@ -175,6 +186,7 @@ class _Repository:
         return pool
 
     def start(self, package: Package, folder: Path, release: Release) -> Rendering:
+        """Starts to render a package, or only to validate it if its files are deployed as they are."""
         is_plain = not (
             package.needs_rendering or package.obstacle or release.variables is not None
         )
@@ -192,6 +204,7 @@ class _Repository:
         return Rendering(package, release, self.outputs[key])
 
     def follow(self, first: Rendering) -> Group:
+        """Returns the group of a rendering: itself, and all that its releases deploy, directly or not."""
         group = Group([first])
         started = set[str]()
         for rendering in group.renderings:  # the list grows
@@ -229,30 +242,29 @@ class _Repository:
 
 
 def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, str], Release]]:
-    if _CUSTOM_GROUP.search(f"\n{rendering.text}"):
-        for kind in RELEASE_KINDS:
-            for obj in rendering.objects(kind.kind):
-                if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
-                    name = ""
-                    release = Release()
-                    # No schema has validated it.
-                    with suppress(AttributeError, LookupError, TypeError, ValueError):
-                        obj["metadata"].setdefault("namespace", rendering.release.namespace)
-                        name = str(obj["metadata"]["name"])
-                        release = (
-                            kind.release(obj, group.objects)
-                            if isinstance(kind, LocalReleaseKind)
-                            else release
-                        )
+    """Yields the kind and name of each release in a rendering, with how it deploys its folder."""
+    if not _CUSTOM_GROUP.search(f"\n{rendering.text}"):
+        return  # without a custom resource, the systems need not be loaded
 
-                    if (
-                        release.variables is None
-                        and rendering.release.variables is not None
-                        and release.values
-                    ):
-                        # Its values may have unresolved variables.
-                        release = replace(release, variables={})
-                    yield (kind.kind, name), release
+    for kind in RELEASE_KINDS:
+        for obj in rendering.objects(kind.kind):
+            if not str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
+                continue
+
+            name = ""
+            release = Release()
+            # No schema has validated it.
+            with suppress(AttributeError, LookupError, TypeError, ValueError):
+                obj["metadata"].setdefault("namespace", rendering.release.namespace)
+                name = str(obj["metadata"]["name"])
+                if isinstance(kind, LocalReleaseKind):
+                    release = kind.release(obj, group.objects)
+
+            parent_substitutes = rendering.release.variables is not None
+            if release.variables is None and parent_substitutes and release.values:
+                # Its values may have unresolved variables.
+                release = replace(release, variables={})
+            yield (kind.kind, name), release
 
 
 def _package(folder: Path, release: Release) -> tuple[Package, Release]:
@@ -270,10 +282,8 @@ def _package(folder: Path, release: Release) -> tuple[Package, Release]:
             for file in files
             if KIND.search(text_of(file))
         )
-        package, overlay["resources"] = (
-            Package(folder),
-            [f"./{name}" for name in dict.fromkeys(names) if name],
-        )
+        package = Package(folder)
+        overlay["resources"] = [f"./{name}" for name in dict.fromkeys(names) if name]
 
     package.add_fields(folder / CHART, overlay)
     package.note_changes(folder / CHART, overlay)
@@ -284,7 +294,7 @@ def _resource(file: Path, folder: Path) -> Path | None:
     """Returns the outermost kustomization that a file is in, or else the file. None if it is part of a chart."""
     above = list(reversed(file.parents))
     in_chart = any((folder / parent / CHART).is_file() for parent in above)
-    return next(
-        (parent for parent in above if kustomization_in(folder / parent)),
-        None if in_chart else file,
-    )
+    for parent in above:
+        if kustomization_in(folder / parent):
+            return parent
+    return None if in_chart else file

@@ -74,6 +74,7 @@ class Inputs:
 
 
 def is_custom(obj: Object) -> bool:
+    """Whether an object is a custom resource, and not one of Kubernetes' own kinds."""
     return "." in obj["apiVersion"] and not class_of(obj["apiVersion"], obj["kind"])
 
 

@@ -84,6 +84,7 @@ def _judge_custom_resources(applied: ManifestSet) -> Iterator[tuple[str, Finding
 
 @cache
 def rule_of(check: str) -> Rule:
+    """Returns the lint rule that stands for the check with this id."""
     spec = installed_checks()[check]
     page = "docs/checks.md" if spec.on_manifests else "docs/writing-systems.md"
     return Rule(

@@ -1,4 +1,4 @@
-"""Findings about a Secret name the line and the type of a value, and never the value."""
+"""Keeps the values of Secrets out of findings, which name only the line and the type of a value."""
 
 from __future__ import annotations
 

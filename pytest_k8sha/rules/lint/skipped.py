@@ -64,8 +64,11 @@ ENCRYPTED = "encrypted with SOPS"
 
 @dataclass(frozen=True, slots=True)
 class Skipped:
-    """``name`` is a path, or ``Kind namespace/name``. ``line`` counts from 1, and is 0 for a whole file or folder.
-    In ``reason``, what to do follows a semicolon."""
+    """A part of the input that the linter did not check.
+
+    ``name`` is a path, or ``Kind namespace/name``. ``line`` counts from 1, and is 0 for a whole file or folder. In
+    ``reason``, what to do follows a semicolon.
+    """
 
     type: Literal["file", "folder", "chart", "kustomization", "release", "object", "variable"]
     name: str

@@ -208,7 +208,8 @@ def catalogue() -> Catalogue:
 
 
 def image_of(container: Container) -> Image | None:
-    """Returns None for any other image, including one with the same name in a private registry."""
+    """Returns the well-known image of a container. None for any other, including one with the same name in a private
+    registry."""
     return catalogue().images.get(container.repository)
 
 
@@ -219,6 +220,7 @@ def server_of(container: Container) -> Server | None:
         return None
 
     arguments = (argument for argument, _ in container.command_line)
+    # Without an argument, or with an option first, the image runs its own server.
     first = next(
         (argument for argument in arguments if not argument.endswith("docker-entrypoint.sh")), "-"
     )

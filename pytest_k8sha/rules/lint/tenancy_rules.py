@@ -72,6 +72,7 @@ def _roles(applied: ManifestSet) -> Roles:
 def _bindings(
     applied: ManifestSet, selected: Callable[[str], bool]
 ) -> Iterator[tuple[Manifest, list[str]]]:
+    """Yields each binding that has a ``selected`` subject, with those subjects."""
     for manifest in _of_kind(applied, RBAC, "RoleBinding", "ClusterRoleBinding"):
         subjects = [name for name in subjects_of(manifest.data) if selected(name)]
         if subjects:
@@ -79,7 +80,8 @@ def _bindings(
 
 
 def _without_finding(manifest: Manifest, roles: Roles) -> Finding:
-    """Passes only if the manifests show all rules of the binding's role."""
+    """Returns the result for a binding without a known excess. It passes only if the manifests show all rules of its
+    role."""
     name = subject(manifest.data)
     role = roles.of(manifest.data)
     reference = "{kind} {name}".format_map(manifest.data["roleRef"])

@@ -23,7 +23,10 @@ _TEMPLATE = re.compile(r"\{\{|\{%|<%|%\{ *(?:if|for) ")
 
 @dataclass(frozen=True, eq=False)
 class TextFile:
-    """``name`` is a path, or the key of a ConfigMap. ``first_line`` is the number of lines above the text."""
+    """A configuration file that is not YAML.
+
+    ``name`` is a path, or the key of a ConfigMap. ``first_line`` is the number of lines above the text.
+    """
 
     name: str
     text: str
@@ -36,7 +39,7 @@ class TextFile:
         return bool(_TEMPLATE.search(self.text))
 
     def at_line(self, line: int) -> FieldPath:
-        """``line`` counts from 0."""
+        """Returns the location of a line, counted from 0."""
         return FieldPath({}, line=line, file=self)
 
 
@@ -135,6 +138,8 @@ def extract(path: str, text: str) -> tuple[list[TextFile], str]:
 
 
 def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
+    """Applies the rules of each format to its files, and reports an encoding that the program misreads."""
+    # For each format: the file as its rules read it, and the original.
     by_format: dict[TextFormat, dict[TextFile, TextFile]] = {}
     for file in files:
         if not file.is_template and (text_format := _format_of(file)):

@@ -1,4 +1,9 @@
-"""Finds the Helm charts and kustomizations among the linted files, and all that each of them includes."""
+"""Finds the Helm charts and kustomizations among the linted files, and all that each of them includes.
+
+The files are read before any program runs, for two reasons. A file that a package includes may be incomplete, so it
+is not linted alone. And a package that would fetch something or run a plugin must not be rendered: it gets an
+``obstacle``.
+"""
 
 # ruff: noqa: PTH112, PTH113 - unlike the methods of Path, the functions of os.path never raise
 from __future__ import annotations
@@ -65,7 +70,9 @@ _HARMLESS |= {
 }
 """The fields that change only the namespace of a resource, or that say which kinds they change."""
 KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
+# Matches what kustomize would fetch, such as "https://…", "git@…" and "github.com/org/repo".
 _REMOTE = re.compile(r"^[^/]*[:@]|^github\.com|_git/|\.git\b", re.IGNORECASE)
+# Matches YAML tags such as !!binary, which could hide a path or a URL from this module.
 _ENCODED = re.compile(r"^%TAG|![<!]\S*(?:binary|%)", re.MULTILINE)
 
 parsed = lru_cache(maxsize=2048)(tree.parse)
@@ -74,10 +81,16 @@ parsed = lru_cache(maxsize=2048)(tree.parse)
 
 @dataclass(eq=False)
 class Package:
-    """A chart, a kustomization or a folder of manifests. ``file`` is its Chart.yaml or kustomization file, or the
-    folder. ``inputs`` has the real paths of all of its files, and ``obstacle`` says why it must not be rendered.
-    ``unchanged`` has the manifests that are deployed as they are, each with the namespace that it gets. ``refusal``
-    says why its program would refuse it. ``is_dependency`` means that another chart includes it by its path."""
+    """A chart, a kustomization or a folder of manifests.
+
+    - ``file`` is its Chart.yaml or kustomization file, or the folder.
+    - ``inputs`` has the real paths of all of its files.
+    - ``unchanged`` has the manifests that are deployed as they are, each with the namespace that it gets.
+    - ``is_component`` means that it cannot be rendered alone: a kustomize Component, or a library chart.
+    - ``obstacle`` says why it must not be rendered, and ``refusal`` why its program would refuse it.
+    - ``options`` are those that a user needs to render it by hand.
+    - ``is_dependency`` means that another chart includes it by its path.
+    """
 
     file: Path
     inputs: set[Path] = field(default_factory=set)
@@ -156,7 +169,8 @@ class Package:
             self.options.add("--enable-helm")
 
         for key, name in _references("", data):
-            if "\n" in name or name.startswith("{"):
+            is_inline = "\n" in name or name.startswith("{")  # a patch or a plugin, and not a path
+            if is_inline:
                 self._add_plugins(file, name if key in _PLUGINS else "")
             elif _REMOTE.search(name):
                 self.obstacle = "includes something remote"
@@ -164,15 +178,21 @@ class Package:
                 self._add_path(file, key, name)
 
     def _add_path(self, file: Path, key: str, name: str) -> None:
+        """Adds the file or folder ``name`` that the field ``key`` of a kustomization names, or records why it
+        cannot."""
         path = joined(file.parent, name)
         if key in _RESOURCES and (included := kustomization_in(path)):
             self.add_kustomization(included)
         elif isfile(path):
             if not real_path(path).is_relative_to(real_path(file.parent)):
                 self.options.add("--load-restrictor=LoadRestrictionsNone")
-            if real_path(path) not in self.inputs and key in _RESOURCES | _PATCHES:
-                (self.manifests if key in _RESOURCES else self.patches).append(path)
-                self.unchanged |= {path: ""} if key in _RESOURCES else {}
+
+            is_new = real_path(path) not in self.inputs
+            if is_new and key in _RESOURCES:
+                self.manifests.append(path)
+                self.unchanged[path] = ""
+            elif is_new and key in _PATCHES:
+                self.patches.append(path)
 
             self.inputs.add(real_path(path))
             if key in _PLUGINS:
@@ -192,7 +212,10 @@ class Package:
                 )
 
     def _add_plugins(self, file: Path, text: str) -> None:
-        """Built-in generators and transformers load files too. Any other plugin would run a program."""
+        """Adds the files that the generators and transformers in a text load.
+
+        Built-in generators and transformers load files too. Any other plugin would run a program.
+        """
         for data in self._documents(file, text):
             if data.get("apiVersion") != "builtin" or "helm" in str(data.get("kind")).casefold():
                 self.obstacle = "uses a plugin"
@@ -208,7 +231,8 @@ class Package:
         if mistakes or _ENCODED.search(content) or (text is None and not content):
             self.obstacle = "has a file that is empty, invalid or ambiguous"
 
-        self.problems += syntax_errors(file, content) if mistakes and text is None else []
+        if mistakes and text is None:
+            self.problems += syntax_errors(file, content)
         return [document.root.plain() for document in documents if document.root.entries]
 
 
@@ -331,9 +355,11 @@ def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
     with suppress(AttributeError, LookupError, TypeError):  # no schema has validated it
         for patch in data.get("patches") or ():
             text = patch.get("patch") or text_of(joined(folder, patch["path"]))
-            kinds |= (
-                {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
-            )
+            if "target" in patch:
+                kinds.add(patch["target"]["kind"])
+            else:
+                # An empty kind fails the test below, as does a pattern in a target.
+                kinds |= {*KIND.findall(text)} or {""}
 
         if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds):
             return kinds
@@ -366,9 +392,9 @@ def may_be_added_later(path: Path) -> bool:
 
     real = real_path(path)
     for folder in real.parents:
-        for line in (
-            text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")
-        ).splitlines():
+        # A submodule's line "path = vendor/lib" is read like a pattern of .gitignore.
+        text = text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")
+        for line in text.splitlines():
             pattern = line.rpartition("path =")[2].strip().rstrip("/")
             # A slash anchors a pattern.
             start = "/" if "/" in pattern and not pattern.startswith("**/") else "*/"
@@ -383,6 +409,7 @@ def may_be_added_later(path: Path) -> bool:
 
 
 def syntax_errors(file: Path, text: str) -> list[FileProblem]:
+    """Returns the errors that keep a text from being YAML; none if it may be a template."""
     mistakes = parsed(text)[1] if "{{" not in text else ()
     return [FileProblem(str(file), m.line, m.field, m.message) for m in mistakes if m.fatal]
 
@@ -409,7 +436,10 @@ def joined(folder: Path, name: str) -> Path:
 
 @cache
 def real_path(path: Path) -> Path:
-    """`pytest_k8sha.rules.lint.files.read` clears the cache, because links and the working directory may change."""
+    """Returns a path with its links resolved, from a cache.
+
+    `pytest_k8sha.rules.lint.files.read` clears the cache, because links and the working directory may change.
+    """
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
 
 

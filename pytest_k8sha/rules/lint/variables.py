@@ -12,6 +12,7 @@ from pytest_k8sha.core.yaml_io import tree
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Shape
 
+# Matches ${NAME:=default}, ${NAME:-default} and ${NAME=default}, and captures the default.
 _WITH_DEFAULT = re.compile(r"(?<!\$)\$\{\w+(?::=|:-|=)([^{}$]*)\}")
 _PARTS = re.compile(r"\$(\{)?(\w{1,80})(?:(:=|:-|=)([^{}$]*))?")
 _VARIABLE = re.compile(r"\$[{\w]")

@@ -129,8 +129,8 @@ class BlockingBudgets:
         selected = [pod for pod in pods if budget_selects(budget, pod["metadata"])]
         expected = self._expected(budget, selected)
         required = desired_healthy(budget, expected)
-        # With all of its pods ready, this budget would allow an eviction.
         if required < expected:
+            # With all of its pods ready, this budget would allow an eviction.
             return self._without_replacement(name, selected, required)
 
         all_ready = "its only pod is ready" if expected == 1 else f"all {expected} pods are ready"

@@ -92,6 +92,7 @@ def _unpacked(path: PurePosixPath, content: bytes) -> Iterator[tuple[PurePosixPa
 
 
 def write(files: Files, folder: Path) -> None:
+    """Writes the files of a chart below a folder."""
     for path, content in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         (folder / path).write_bytes(content)
@@ -144,7 +145,10 @@ def add_dependencies(
         else:
             subchart = {_ROOT / CHART: f"apiVersion: v2\nname: {name}\nversion: 0.0.0\n".encode()}
             is_lost = is_local and not _may_be_provided(source, is_packaged=not repository)
-            (missing.local if is_lost else missing.remote).append(name)
+            if is_lost:
+                missing.local.append(name)
+            else:
+                missing.remote.append(name)
 
         for path, content in subchart.items():
             files[_ROOT / "charts" / f"dependency-{number}" / path] = content

@@ -2,6 +2,10 @@
 
 The decision rests on what the chart declares, and on which changed copies of it render. The wording of helm's errors
 differs between releases, so they are only compared with each other and searched for the names of templates.
+
+For example, a template has ``{{ required "set a host" .Values.host }}``, and the chart fails with its default
+values. A copy in which ``required`` returns a placeholder renders, so the chart only needs a value. If that copy
+failed with the same error, the chart would be broken.
 """
 
 from __future__ import annotations
@@ -30,7 +34,9 @@ Values = Sequence[Mapping[str, Any] | str]
 MAX_EXAMPLES = 4
 # The first is the convention of chart-testing.
 _EXAMPLES = ("ci/*-values.yaml", "values[-._]*.yaml", "values/*.yaml")
+# Matches "web/templates/service.yaml:12", and captures the path below the chart and the line.
 _TEMPLATE_IN_ERROR = re.compile(r"[\w.-]+/((?:charts/[\w.-]+/)*templates/[\w./-]*\w)(?::(\d+))?")
+# Matches a name or version that a build fills in, such as "version: ${VERSION}".
 _GENERATED_CHART = re.compile(r"(?m)^(?:name|version): *[\"']?[^\s#]*(?:[$<%@]|\{\{|__)")
 _MAY_NEED_VALUE = "helm does not render it, and it may need a value"
 _ADD_EXAMPLE = (
@@ -52,7 +58,10 @@ class Chart:
     """Whether a parent chart or a variable may give it values that are not in ``values``."""
 
     def render(self) -> RenderResult:
-        """Raises `NoResultError` if helm does not work."""
+        """Returns the rendered manifests, or why there are none.
+
+        Raises `NoResultError` if helm does not work.
+        """
         missing_files = [
             name
             for name in self.values
@@ -72,6 +81,7 @@ class Chart:
             return RenderResult(Status.RENDERED, text=done.stdout)
 
     def _without_values_file(self, name: str) -> RenderResult:
+        """Judges a release whose values file is missing."""
         # From the root of the repository, a URL, or a pattern.
         is_elsewhere = re.search(r"^/|[:*]", name)
         if is_elsewhere or may_be_added_later(self.folder / name):
@@ -81,6 +91,7 @@ class Chart:
         return RenderResult(Status.REFUSED, f"the values file {name} does not exist")
 
     def _render(self, files: Files) -> RenderResult:
+        """Renders the chart. If helm fails, rules out one cause after another, from the syntax to missing values."""
         if not schemas.is_json(files):
             return RenderResult(Status.REFUSED, f"{schemas.SCHEMA} is not JSON")
 
@@ -98,7 +109,7 @@ class Chart:
 
         # Syntax does not depend on values or on what the dependencies contain.
         files = chart_files.for_any_cluster(files)
-        parsed = self._copy(chart_files.only_parsed(files))
+        parsed = self._render_copy(chart_files.only_parsed(files))
         if parsed.code:
             return self._refused(f"helm cannot parse its {CHART}, its values or a template", parsed)
         if missing.remote:
@@ -106,7 +117,7 @@ class Chart:
         if self._violates_schema(files):
             return RenderResult(Status.REFUSED, f"its values do not match {schemas.SCHEMA}")
 
-        done = self._copy(files)
+        done = self._render_copy(files)
         if not done.code:
             return RenderResult(Status.RENDERED, text=done.stdout)
         if self.is_deployed:
@@ -117,32 +128,41 @@ class Chart:
         )
 
     def _violates_schema(self, files: Files) -> bool:
-        """Without a release, a value that is missing or empty is one that the user supplies."""
+        """Whether the values do not match the chart's schema.
+
+        Without a release, a value that is missing or empty is one that the user supplies.
+        """
         if not schemas.are_local(files) or self.has_other_values:
             return False
         if self.is_deployed:
-            return bool(self._copy(chart_files.only_parsed(files), validate=True).code)
+            return bool(self._render_copy(chart_files.only_parsed(files), validate=True).code)
 
         empty = placeholders.empty_values(chart_files.default_values(files))
         lenient = chart_files.only_parsed(schemas.with_optional_values(files))
-        return bool(self._copy(lenient, placeholders.set_to(None, empty), validate=True).code)
+        return bool(
+            self._render_copy(lenient, placeholders.set_to(None, empty), validate=True).code
+        )
 
     def _with_example_values(self, files: Files) -> RenderResult | None:
+        """Renders the chart with one of its own example values files. Returns None if none of them works."""
         examples = [file for pattern in _EXAMPLES for file in sorted(self.folder.glob(pattern))]
         for example in examples[:MAX_EXAMPLES]:
-            done = self._copy(files, str(example.relative_to(self.folder)))
+            done = self._render_copy(files, str(example.relative_to(self.folder)))
             if not done.code:
                 return RenderResult(Status.RENDERED, text=done.stdout)
         return None
 
     def _failure_of_release(self, files: Files, failure: Completed) -> RenderResult:
-        """A release must give each required value, but its chart may ask the cluster for an API or an object."""
+        """Judges a chart that fails with the values of its release.
+
+        A release must give each required value, but its chart may ask the cluster for an API or an object.
+        """
         templates = "".join(self._failing_templates(files, failure))
         if self.has_other_values or _reads_objects(templates):
             return RenderResult(Status.UNDECIDED, _MAY_NEED_VALUE)
 
         if ".Capabilities" in templates:
-            lenient = self._copy(placeholders.without_requirements(files))
+            lenient = self._render_copy(placeholders.without_requirements(files))
             if not _is_same_error(failure, lenient):
                 return RenderResult(
                     Status.UNDECIDED,
@@ -152,8 +172,9 @@ class Chart:
         return self._refused("helm does not render it with the values of its release", failure)
 
     def _failure_with_defaults(self, files: Files, failure: Completed) -> RenderResult:
+        """Judges a chart without a release that fails with its default values."""
         lenient = placeholders.without_requirements(files)
-        with_placeholders = self._copy(lenient)
+        with_placeholders = self._render_copy(lenient)
         if not with_placeholders.code:
             return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
@@ -161,11 +182,10 @@ class Chart:
         defaults = chart_files.default_values(files)
         templates = self._failing_templates(files, with_placeholders)
         empty = placeholders.printed_values(templates) & {*placeholders.empty_values(defaults)}
-        if (
-            empty
-            and not self._copy(lenient, placeholders.set_to(placeholders.PLACEHOLDER, empty)).code
-        ):
-            return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
+        if empty:
+            filled = placeholders.set_to(placeholders.PLACEHOLDER, empty)
+            if not self._render_copy(lenient, filled).code:
+                return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
         lacks_values = (
             self.has_other_values
@@ -185,13 +205,13 @@ class Chart:
         The placeholder may be of the wrong type. So the chart counts as broken only if it fails in the same way
         without one, at lines of its own that use no required value.
         """
-        without_placeholders = self._copy(
+        without_placeholders = self._render_copy(
             placeholders.without_requirements(files, placeholder=False)
         )
         if not without_placeholders.code:
             return RenderResult(Status.NEEDS_VALUE, NEEDS_VALUE)
 
-        with_fail = self._copy(placeholders.without_requirements(files, keep_fail=True))
+        with_fail = self._render_copy(placeholders.without_requirements(files, keep_fail=True))
         is_constant = _is_same_error(failure, without_placeholders) and _is_same_error(
             failure, with_fail
         )
@@ -216,10 +236,10 @@ class Chart:
     def _schema_lacks_values(self, files: Files) -> bool:
         """Whether the schema requires a value that has no default."""
         return schemas.are_local(files) and bool(
-            self._copy(chart_files.only_parsed(files), validate=True).code
+            self._render_copy(chart_files.only_parsed(files), validate=True).code
         )
 
-    def _copy(
+    def _render_copy(
         self, files: Files, *values: Mapping[str, Any] | str, validate: bool = False
     ) -> Completed:
         """Renders a copy of the chart with further values. All copies have one path, which an error may contain."""
@@ -229,6 +249,7 @@ class Chart:
         return self.helm(folder, [*self.values, *values], validate)
 
     def _refused(self, reason: str, failure: Completed) -> RenderResult:
+        """Returns a refusal, at the first template of the chart that helm's error names."""
         for path, line in _positions(failure):
             file = self.folder / path.with_name(path.name.removeprefix("_unused_"))
             if _is_file(file):
@@ -263,13 +284,14 @@ def _positions(failure: Completed) -> list[tuple[PurePosixPath, int]]:
 
 
 def _is_same_error(first: Completed, second: Completed) -> bool:
+    if not second.code:
+        return False
     # The order of helm's warnings varies.
-    return bool(second.code) and sorted(first.stderr.splitlines()) == sorted(
-        second.stderr.splitlines()
-    )
+    return sorted(first.stderr.splitlines()) == sorted(second.stderr.splitlines())
 
 
 def _reads_objects(template: str) -> bool:
+    """Whether a template calls ``lookup``, which finds nothing without a cluster."""
     return bool(re.search(r"\blookup +[\"$.(]", template))
 
 

@@ -13,6 +13,8 @@ ValuePath = tuple[str, ...]
 PLACEHOLDER = "x"
 _STRING = r'"(?:\\.|[^"\\])*"|`[^`]*`'
 _ACTION = re.compile(r"\{\{.*?\}\}", re.DOTALL)
+# Matches a call of `fail`, or of `required` with its message. Strings are matched too, so that their text is
+# skipped.
 _CALL = re.compile(
     rf"{_STRING}|(?<![\w.$])(?:(?P<fail>fail)\b|(?P<required>required)\b(?P<message> +(?:{_STRING}))?)"
 )
@@ -57,6 +59,7 @@ def values_in(text: str) -> set[ValuePath]:
 
 
 def required_values(templates: Iterable[str]) -> set[ValuePath]:
+    """Returns the values that templates name in an action that calls ``required``."""
     actions = [action for template in templates for action in _ACTION.findall(template)]
     return values_in(" ".join(action for action in actions if re.search(r"\brequired\b", action)))
 

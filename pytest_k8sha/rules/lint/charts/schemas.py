@@ -24,7 +24,8 @@ _REQUIRE_A_VALUE = {
     "not",
     "if",
 }
-"""The last three could become stricter if the others were removed from them."""
+"""The keywords that can demand a value. The last three could become stricter if the others were removed
+from them."""
 _SCHEMAS_BY_NAME = {"properties", "patternProperties", "definitions", "$defs"}
 _LITERALS = {"const", "enum", "default", "examples"}
 
@@ -68,6 +69,7 @@ def with_optional_values(files: Files) -> Files:
 
 
 def _optional(schema: Any) -> Any:
+    """Returns a schema without the keywords that demand a value, at any depth."""
     if isinstance(schema, list):
         return [_optional(member) for member in schema]
     if not isinstance(schema, dict):

@@ -249,6 +249,7 @@ def _dump_not_kept(
     """Reports a dump that is written to storage that ends with the pod."""
     last = command.pipeline[-1]
     path = script.resolve(last.output or command.option(*dump.output) or last.writer.output)
+    # The path up to its first variable or substitution, such as /backup/ for /backup/$(date).sql.
     known_part = re.split(r"[$`]", path)[0]
     if not known_part.startswith("/") or known_part.startswith(("/dev/", "/proc/")):
         return

@@ -47,7 +47,10 @@ def check_templates(inventory: Inventory, namespaces: list[str], judge: Judge) -
 
 
 def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Finding]:
-    """Reports only errors. ConfigMaps and roles are not read, so the rules that need them are silent."""
+    """Yields one finding for each pod template of the cluster.
+
+    Reports only errors. ConfigMaps and roles are not read, so the rules that need them are silent.
+    """
     objects: dict[tuple[str, str], list[Object]] = {("", "Service"): list(inventory.services)}
     for workload in inventory.workloads:
         if workload.builtin and not workload.derived:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 @lint_rule(REFUSED, images=ALL_IMAGES)
 def bidirectional_mounts(container: Container) -> Iterator[Finding]:
+    """Reports ``mountPropagation: Bidirectional`` in a container that is not privileged."""
     is_privileged = value_at(container.spec, "securityContext.privileged")
     for index, mount in enumerate(container.spec.get("volumeMounts") or []):
         if mount.get("mountPropagation") == "Bidirectional" and not is_privileged:
@@ -29,7 +30,10 @@ def bidirectional_mounts(container: Container) -> Iterator[Finding]:
 
 @lint_rule(NOT_EXPANDED, images=ALL_IMAGES)
 def missing_optional_keys(container: Container) -> Iterator[Finding]:
-    """A variable whose optional key is missing is not set, and a reference to it stays as it is."""
+    """Reports ``$(NAME)`` in a command line, if the variable comes from an optional key that its ConfigMap lacks.
+
+    A variable whose optional key is missing is not set, and a reference to it stays as it is.
+    """
     for field in ("command", "args"):
         for index, argument in enumerate(container.spec.get(field) or []):
             for name in filter(None, REFERENCE.findall(argument)):

@@ -37,6 +37,9 @@ _VERBS = {
 _WITH_VALUE = frozenset(
     {"-n", "--namespace", "-l", "--selector", "-o", "--output", "--for", "--timeout", "--sort-by"}
 )
+"""The options of kubectl whose value is the next argument."""
+_NOT_FILTERS = frozenset({"head", "tail", "sort", "tac", "cut"})
+"""Programs in a pipeline that cannot choose snapshots by their name or their volume."""
 _SNAPSHOTS = re.compile(r"(?i)volumesnapshots?(?:[./].*)?|vs")
 
 
@@ -75,6 +78,7 @@ def allows(rules: list[Object], verb: str, resource: str) -> bool:
 
 
 def _operands(command: Command) -> list[str]:
+    """Returns the arguments of a call that are neither options nor their values, such as ``get pods web``."""
     pairs = zip(command.argv, command.argv[1:], strict=False)
     return [
         argument
@@ -145,6 +149,7 @@ def _request_of(command: Command, resources: set[str]) -> tuple[str, str, str]:
 
 @lint_rule(CLEANUP, images=ALL_IMAGES)
 def snapshot_cleanup(container: Container) -> Iterator[Finding]:
+    """Reports a script that deletes all VolumeSnapshots of its namespace, or whose deletions free no storage."""
     for script in container.scripts:
         for command in script.runs("kubectl"):
             subcommand, target, *names = [*_operands(command), "", ""]
@@ -157,16 +162,10 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
                 and pipeline[-1].program == "xargs"
                 and "delete" in pipeline[-1].argv
             )
-            filters = {step.program for step in pipeline[1:-1]} - {
-                "head",
-                "tail",
-                "sort",
-                "tac",
-                "cut",
-            }
-            is_selective = command.option(
-                "-l", "--selector", "--field-selector"
-            ) or "?(" in " ".join(command.argv)
+            filters = {step.program for step in pipeline[1:-1]} - _NOT_FILTERS
+            has_selector = command.option("-l", "--selector", "--field-selector")
+            has_jsonpath_filter = "?(" in " ".join(command.argv)
+            is_selective = has_selector or has_jsonpath_filter
             if prunes and not (filters or is_selective or any(names)):
                 message = "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other "
                 message += "volumes and those taken by hand"
@@ -177,6 +176,7 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
 
 
 def _retained(container: Container, script: Script, command: Command) -> Iterator[Finding]:
+    """Reports a cleanup of snapshots whose class has ``deletionPolicy: Retain``, unless it handles their contents."""
     names = re.findall(r"volumeSnapshotClassName: *[\"']?([\w.-]+)", script.text)
     for snapshot_class in container.pod.scope.objects(
         "snapshot.storage.k8s.io", "VolumeSnapshotClass"

@@ -39,8 +39,10 @@ _HANDLERS = (*((probe,) for probe in PROBES), ("lifecycle", "postStart"), ("life
 _DOCKER_HUB = re.compile(
     r"(?:(?:index\.|registry-1\.)?docker\.io/|mirror\.gcr\.io/|public\.ecr\.aws/docker/)?(?:library/)?"
 )
+# Matches $NAME, ${NAME} and $(NAME).
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\}|\((\w+)\))")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
+# Matches "#!/bin/sh -e" and "#!/usr/bin/env bash", and captures the program and its options.
 _SHEBANG = re.compile(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)")
 _EPHEMERAL = frozenset({"emptyDir", "ephemeral", "configMap", "secret", "projected", "downwardAPI"})
 
@@ -77,6 +79,7 @@ class Scope:
 
     @cached_property
     def pods(self) -> list[Pod]:
+        """The pod template of each object that has one."""
         return [
             Pod(FieldPath(obj, path), self)
             for key, path in TEMPLATES.items()
@@ -187,11 +190,13 @@ class Script:
     """The variables of the environment that have a literal value."""
 
     def at(self, command: Command) -> FieldPath:
+        """Returns the location of one of its commands."""
         if self.shell:
             return self.location.at_line(command.line)
         return self.location
 
     def runs(self, *programs: str) -> list[Command]:
+        """Returns the commands that run one of these programs."""
         if self.programs.isdisjoint(programs):
             return []
         return [command for command in self.commands if command.program in programs]
@@ -226,6 +231,7 @@ class Script:
 
     def resolve(self, text: str) -> str:
         """Replaces the variables in an argument that have only one value."""
+        # A value may refer to further variables. The limits stop one that refers to itself.
         for _ in range(3):
             if len(text) < 1000:
                 text = _VARIABLE.sub(
@@ -351,6 +357,7 @@ class Container:
         return name in self.env or self.may_import(name)
 
     def may_import(self, name: str) -> bool:
+        """Whether ``envFrom`` may define a variable. True for any name if the manifests do not show its sources."""
         return self._imported is None or name in self._imported
 
     def value(self, name: str, default: str = "") -> str | None:
@@ -359,6 +366,7 @@ class Container:
 
     @cached_property
     def constants(self) -> dict[str, str]:
+        """The variables whose literal value the manifests show. ``env`` overrides ``envFrom``."""
         imported = {
             name: text for name, text in (self._imported or {}).items() if name not in self.env
         }
@@ -369,9 +377,9 @@ class Container:
         }
 
     def env_location(self, name: str) -> FieldPath:
-        return (
-            self.location / "env" / [variable["name"] for variable in self.spec["env"]].index(name)
-        )
+        """Returns the location of a variable, which must be in ``env``."""
+        names = [variable["name"] for variable in self.spec["env"]]
+        return self.location / "env" / names.index(name)
 
     @cached_property
     def mounts(self) -> list[Mount]:
@@ -481,6 +489,8 @@ class Container:
         return handlers
 
     def _script(self, argv: list[str], locations: list[FieldPath], role: str) -> Script:
+        """Returns what a command line runs, after Kubernetes has expanded its ``$(NAME)`` and ``$$``."""
+
         def as_variable(match: re.Match[str]) -> str:
             name = match[1]
             if not name:
@@ -497,6 +507,7 @@ class Container:
             and role in {"command", *PROBES}
             and REFERENCE.search(script.text)
         ):
+            # To the shell, $(NAME) would be a command substitution. It is parsed as the variable ${NAME} instead.
             expanded = [REFERENCE.sub(as_variable, argument) for argument in argv]
             script = script_of(expanded, locations, role, (), constants)
 
@@ -532,4 +543,5 @@ def _only_command(script: Script) -> Command | None:
 
 
 def is_within(path: str, directory: str) -> bool:
+    """Whether a path is the directory, or is below it."""
     return f"{normpath(path)}/".startswith(f"{directory.rstrip('/')}/")

@@ -57,7 +57,9 @@ _INSTALLS = re.compile(
     r"|\b(?:cp|mv|tar|unzip)\s.{0,200}(?:/s?bin|/usr/local)\b"
 )
 """Any sign that a container gets further programs."""
+# Matches a program of the image: "curl" or "/usr/bin/curl", but not "/tools/curl".
 _SYSTEM_PATH = re.compile(r"(?:(?:/usr(?:/local)?)?/s?bin/)?[^/]+")
+# The variables that are set although no manifest defines them.
 _PROVIDED = re.compile(
     # The shell and the image.
     r"HOME|HOSTNAME|HOSTTYPE|PATH|(?:OLD)?PWD|IFS|S?RANDOM|SECONDS|LINENO|E?UID|PPID|USER|SHELL|SHLVL|TERM|TMPDIR|TZ|LANG"
@@ -78,6 +80,7 @@ _SCRIPT_HOLDERS = (
 _SUBSTITUTION_DISABLED = (
     "metadata.{labels,annotations}['kustomize.toolkit.fluxcd.io/substitute'=disabled]"
 )
+# Matches "NAME=…" and "for NAME in", unless the rest of the line reads ${NAME}.
 _ASSIGNED = re.compile(
     r"^[ \t]*(?:export |local |for (?=\w+ in ))?(\w+)(?:=| in )(?!.*\$\{\1\b)", re.MULTILINE
 )
@@ -220,7 +223,10 @@ def references(container: Container) -> Iterator[Finding]:
 
 
 def _references_to_later_variables(container: Container) -> Iterator[Finding]:
-    """Kubernetes expands ``$(NAME)`` in a variable only from the variables above it."""
+    """Reports a variable that refers to one below it.
+
+    Kubernetes expands ``$(NAME)`` in a variable only from the variables above it.
+    """
     earlier = set[str]()
     for index, variable in enumerate(container.spec.get("env") or []):
         for name in dict.fromkeys(REFERENCE.findall(variable.get("value", ""))):
@@ -234,7 +240,10 @@ def _references_to_later_variables(container: Container) -> Iterator[Finding]:
 
 
 def _references_in_probe(container: Container, probe: str) -> Iterator[Finding]:
-    """The kubelet expands ``$(NAME)`` in a probe only from variables with a literal value."""
+    """Reports a probe that refers to a variable with ``valueFrom``.
+
+    The kubelet expands ``$(NAME)`` in a probe only from variables with a literal value.
+    """
     command_line = " ".join(container.handlers[(probe,)])
     for name in dict.fromkeys(REFERENCE.findall(command_line)):
         if "valueFrom" in container.env.get(name, ()):

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 INIT_SCRIPTS = "/docker-entrypoint-initdb.d"
 """Where the entrypoints of database images look for scripts."""
 
+# Matches "db-0.db-headless" and "db-{0...3}.db-headless", and captures the StatefulSet, the ordinal and the
+# Service.
 _MEMBER = re.compile(
     r"(?<![\w.-])([a-z][a-z0-9-]{0,62})-(\d+|\{\d+\.\.\.\d+\})\.([a-z][a-z0-9-]*)(?![\w$({-])"
 )
@@ -48,12 +50,13 @@ def servers(container: Container) -> Iterator[Finding]:
 
 
 def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Finding]:
-    """An init container or a hook may do the entrypoint's work."""
-    program = (
-        basename(container.command_line[0][0])
-        if container.spec.get("command") and container.command_line
-        else ""
-    )
+    """Reports variables that only the image's entrypoint reads, in a container whose ``command`` replaces it."""
+    program = ""
+    if container.spec.get("command") and container.command_line:
+        first_argument, _ = container.command_line[0]
+        program = basename(first_argument)
+
+    # A hook, or an init container with the same image, may do the entrypoint's work.
     if program not in server.programs or value_at(container.spec, "lifecycle.postStart"):
         return
     if any(
@@ -160,7 +163,10 @@ def _is_claim_for_data(container: Container, mount: Mount) -> bool:
 
 
 def _separate_servers(container: Container, server: Server) -> Iterator[Finding]:
-    """Any other container except for an exporter, and any file that the linter does not have, may replicate."""
+    """Reports several replicas of a server for which nothing configures replication.
+
+    Any other container except for an exporter, and any file that the linter does not have, may replicate.
+    """
     pod = container.pod
     if (
         pod.replicas < 2
@@ -188,7 +194,10 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Finding]
 
 @lint_rule(mistakes.MEMBERS, images=ALL_IMAGES)
 def member_names(container: Container) -> Iterator[Finding]:
-    """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
+    """Reports the DNS name of a StatefulSet's pod that has the wrong Service.
+
+    A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names.
+    """
     pod = container.pod
     stateful_sets = pod.scope.by_name("apps", "StatefulSet", pod.namespace)
     if not stateful_sets:

@@ -11,12 +11,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.containers.pods import Container, File
     from pytest_k8sha.rules.lint.engine.finding import FieldPath
 
+# Matches "name = value", "name: value" and "name value", up to a comment.
 _LINE = re.compile(r"[ \t]*([A-Za-z][\w.-]*)[ \t]*[=:]?[ \t]*[\"']?([^\"'#]*)")
 
 
 @dataclass(frozen=True)
 class Setting:
-    """``name`` is as it is written, and ``value`` is empty for a flag without one."""
+    """One setting of a server. ``name`` is as it is written, and ``value`` is empty for a flag without one."""
 
     name: str
     value: str
@@ -74,6 +75,7 @@ def _settings_in(file: File) -> Iterator[Setting]:
 
 
 def _key(name: str) -> str:
+    """Normalizes the name of a setting. A single letter keeps its case, because ``-p`` and ``-P`` differ."""
     if len(name) == 1:
         return name
     return name.lower().replace("_", "-")

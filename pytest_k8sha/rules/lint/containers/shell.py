@@ -68,10 +68,12 @@ _WRAPPERS = {"gosu": 1, "su-exec": 1} | dict.fromkeys(
     0,
 )
 """Programs that run another, with the number of operands before it. Options and numbers are not counted."""
+# What may stand between a wrapper and its program: an option, a duration, NAME=value or a signal.
 _WRAPPER_OPTION = re.compile(
     r"-.*|[\d.]+[smhd]?|\w+=.*|(?:SIG)?(?:KILL|TERM|INT)|\$\{?\w*TIMEOUT\S*", re.DOTALL
 )
 _VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})", re.ASCII)
+# Matches a word that is not the expansion of a variable, and the NAME in ${NAME:=default}, which assigns it.
 _BARE_NAME = re.compile(r"(?<![\w$])(?<!\$\{)\w+|(?<=\$\{)\w+(?=:?=)")
 _INDENTED_VARIABLE = re.compile(r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])")
 _SIMPLE = frozenset(
@@ -129,6 +131,7 @@ class Command:
 
     @cached_property
     def program(self) -> str:
+        """The name of its program, without the directory; empty if it runs none."""
         return self.argv[0].rpartition("/")[2] if self.argv else ""
 
     @property
@@ -252,11 +255,13 @@ class _Reader:
         # How often each name occurs without a $. Any such occurrence may assign the variable.
         self.mentions = Counter(_BARE_NAME.findall(text))
         self.environment = [(name, value) for name, value in environment if not self.mentions[name]]
+        # The literal value of each variable, with the blocks in which it has that value.
         self.values = {
             name: (value, _Context().blocks)
             for name, value in self.environment
             if _is_literal(value)
         }
+        # A function that is defined once and called once is read where it is called.
         calls = Counter(self.source(node) for node in nodes if node.type == "command_name")
         functions = [
             (self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"
@@ -295,6 +300,7 @@ class _Reader:
                 self.statement(node, inner)
 
     def statement(self, node: Node, context: _Context) -> None:
+        """Reads one statement: a simple command, a compound command, or the definition of a function."""
         if node.type in _SIMPLE or node.type == "variable_assignment":
             self.simple(node, context)
         elif node.type == "negated_command":
@@ -335,6 +341,8 @@ class _Reader:
         self.add(node.children[-1], outer, end)
 
     def add(self, node: Node, context: _Context, command: Command | None = None) -> Command:
+        """Appends a command at a node, and links it to the previous one. Raises `UnknownSyntax` if the script is too
+        large."""
         if len(self.commands) > MAX_COMMANDS or self.length < 0:
             raise UnknownSyntax
 
@@ -354,6 +362,7 @@ class _Reader:
         return command
 
     def simple(self, node: Node, context: _Context) -> None:
+        """Reads a simple command. The only call of a function is replaced with its body."""
         if node.type == "command" and (
             function := self.inlined.get(self.source(node.child_by_field_name("name") or node))
         ):
@@ -510,17 +519,19 @@ class _Reader:
 
 
 def _inside(context: _Context, keyword: str, node: Node) -> _Context:
+    """Returns the context inside a block that ``keyword`` opens at a node."""
     if len(context.blocks) > MAX_DEPTH:
         raise UnknownSyntax
     return replace(context, blocks=(*context.blocks, (keyword, node.start_byte)))
 
 
 def _group(context: _Context, before: str, node: Node) -> _Context:
-    """A group after ``&&`` or ``||`` is a branch."""
+    """Returns the context inside a group. A group after ``&&`` or ``||`` is a branch."""
     return _inside(context, before if before in {"&&", "||"} else "{", node)
 
 
 def _unescape(text: str, node: Node) -> str:
+    """Removes the backslashes that the shell removes: in double quotes only some, and elsewhere all."""
     escaped = r'[$`"\\]' if node.type in {"string", "heredoc_body"} else "."
     if "\\" not in text:
         return text

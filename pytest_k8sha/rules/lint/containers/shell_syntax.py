@@ -24,7 +24,7 @@ _NAME = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 
 
 class UnknownSyntax(Exception):
-    pass
+    """A script cannot be parsed: it is invalid or too large, or no parser is installed."""
 
 
 @cache
@@ -41,6 +41,7 @@ def parse(text: str) -> tuple[str, Node, list[Node]]:
         raise UnknownSyntax
 
     text = re.sub(r"`(?=\s+`)", '`""', text) + "\n"  # the grammar joins two substitutions
+    # Parse, insert corrections where the grammar went wrong, and parse again until none is needed.
     for _ in range(5):
         root = _tree(_MASKED.sub(lambda match: "x" * len(match[0]), text).encode())
         if root.has_error:

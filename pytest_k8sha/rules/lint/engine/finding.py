@@ -150,6 +150,7 @@ def source_of(finding: core.Finding) -> FieldPath:
 
 
 def severity_of(finding: core.Finding) -> Severity:
+    """Returns the severity of a lint rule's finding: its own, or else that of its rule."""
     return cast("Severity", finding.severity or cast("Rule", finding.rule).severity)
 
 

@@ -11,7 +11,12 @@ _OPENAPI = {"string": "text", "integer": "int", "number": "number", "boolean": "
 
 @dataclass(slots=True)
 class Shape:
-    """A field's schema. ``type``: text, int, number, bool, bytes, quantity, any, int-or-text, list, map or object."""
+    """A field's schema.
+
+    ``type`` is text, int, number, bool, bytes, quantity, any, int-or-text, list, map or object. An object has
+    ``fields``, and accepts others too if it is ``open``. A list or a map has ``items``. A text may be limited to the
+    ``allowed`` values or a ``pattern``. A number lies from ``low`` to ``high``; ``above`` excludes ``low`` itself.
+    """
 
     type: str
     fields: dict[str, Shape] = field(default_factory=dict)
@@ -43,13 +48,25 @@ class Bundle:
 
 
 def read_bundle(data: dict[str, Any], group: str) -> Bundle:
-    """Builds a bundle from the compact schema notation, which has the keys ``kinds``, ``shapes`` and ``unchecked``."""
+    """Builds a bundle from the compact schema notation, which has the keys ``kinds``, ``shapes`` and ``unchecked``.
+
+    For example::
+
+        kinds:
+          Cache:
+            "+": [Common]           # also has the fields of the shape Common
+            size!: int 1..100       # required, with bounds
+            mode: one of lru lfu
+            hosts: [text]           # a list
+            labels: {"*": text}     # a map
+            backup: $Backup         # the shape Backup
+    """
     sources: dict[str, Any] = {**data["shapes"], **data["kinds"]}
     shapes: dict[str, Shape] = {}
 
     def by_name(name: str) -> Shape:
         if name not in shapes:
-            # registered first, because schemas can be recursive.
+            # It is registered first, because schemas can be recursive.
             shape = shapes[name] = Shape("object")
             built = build(sources[name])
             shape.fields = built.fields

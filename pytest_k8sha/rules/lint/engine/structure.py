@@ -89,6 +89,7 @@ EMPTY = Rule(
     "give the field a value or remove it",
 )
 
+# Matches a decimal number that means the same with and without quotes. 0644 does not: YAML reads it as octal.
 _SAFE_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?\Z")
 
 _FREE_TEXT = re.compile(
@@ -135,6 +136,7 @@ def describe_type(node: Node) -> str:
 
 
 def short(text: str) -> str:
+    """Returns a text for a message, cut to 80 characters."""
     return text if len(text) <= 80 else f"{text[:77]}..."
 
 
@@ -149,20 +151,20 @@ def check(report: Report, node: Node, shape: Shape) -> None:
         if not isinstance(node.value, dict):
             report.add(TYPE, node, f"expected a mapping, got {describe_value(node)}")
         elif kind == "map" and shape.items is not None:
-            _members(report, list(node.value.values()), shape.items)
+            _check_members(report, list(node.value.values()), shape.items)
         else:
-            _object(report, node, shape)
+            _check_object(report, node, shape)
     elif kind == "list":
         if not isinstance(node.value, list):
             edits = _as_list(node) if shape.items is not None and shape.items.type == "text" else ()
             report.add(TYPE, node, f"expected a list, got {describe_value(node)}", edits=edits)
         elif shape.items is not None:
-            _members(report, node.value, shape.items)
+            _check_members(report, node.value, shape.items)
     else:
-        _scalar(report, node, shape)
+        _check_scalar(report, node, shape)
 
 
-def _members(report: Report, nodes: list[Node], shape: Shape) -> None:
+def _check_members(report: Report, nodes: list[Node], shape: Shape) -> None:
     for node in nodes:
         if node.value is None:  # dropping it would change a selector, and a list is rejected
             report.add(EMPTY, node, "it has no value", key=True, severity="error")
@@ -170,12 +172,12 @@ def _members(report: Report, nodes: list[Node], shape: Shape) -> None:
             check(report, node, shape)
 
 
-def _object(report: Report, node: Node, shape: Shape) -> None:
+def _check_object(report: Report, node: Node, shape: Shape) -> None:
     fields = shape.fields
     for name, below in node.value.items():
         if name not in fields:
             if not shape.open and id(below) not in report.explained:
-                _unknown(report, below, name, shape, node.entries)
+                _report_unknown(report, below, name, shape, node.entries)
         elif below.value is not None:
             check(report, below, fields[name])
         elif id(below) not in report.explained:
@@ -192,7 +194,7 @@ def _object(report: Report, node: Node, shape: Shape) -> None:
                 )
 
 
-def _unknown(
+def _report_unknown(
     report: Report, node: Node, name: str, shape: Shape, siblings: Collection[str]
 ) -> None:
     near = nearest(name, [field for field in shape.fields if field not in siblings])
@@ -210,14 +212,14 @@ def nearest(name: str, candidates: object) -> str | None:
     return names[matches[0]] if matches else None
 
 
-def _scalar(report: Report, node: Node, shape: Shape) -> None:
+def _check_scalar(report: Report, node: Node, shape: Shape) -> None:
     value = node.value
     kind = shape.type
     is_bool = type(value) is bool
     is_number = type(value) is int or type(value) is float
     if kind in {"text", "bytes"}:
         if isinstance(value, str):
-            _text(report, node, value, shape)
+            _check_text(report, node, value, shape)
         elif is_bool or is_number:
             unit = report.units.get(node.name, "") if is_number else ""
             edits = (
@@ -245,7 +247,7 @@ def _scalar(report: Report, node: Node, shape: Shape) -> None:
         if not isinstance(value, str | int) or is_bool:
             report.add(TYPE, node, f"expected {_NAMES[kind]}, got {describe_value(node)}")
     elif type(value) in _TYPES.get(kind, (int, float)):
-        _range(report, node, shape)
+        _check_range(report, node, shape)
     else:
         message = f"expected {_NAMES[kind]}, got {describe_value(node)}"
         if isinstance(value, str) and _is_quoted(value, kind):
@@ -255,7 +257,7 @@ def _scalar(report: Report, node: Node, shape: Shape) -> None:
             report.add(TYPE, node, message)
 
 
-def _text(report: Report, node: Node, value: str, shape: Shape) -> None:
+def _check_text(report: Report, node: Node, value: str, shape: Shape) -> None:
     if shape.type == "bytes":
         try:
             base64.b64decode(value, validate=True)
@@ -276,7 +278,7 @@ def _text(report: Report, node: Node, value: str, shape: Shape) -> None:
         report.add(PATTERN, node, f"{shown(node)!r} does not match {shape.pattern}")
 
 
-def _range(report: Report, node: Node, shape: Shape) -> None:
+def _check_range(report: Report, node: Node, shape: Shape) -> None:
     """Reports a number that is outside the bounds of its schema."""
     bounds = []
     is_outside = False
@@ -296,6 +298,7 @@ def _range(report: Report, node: Node, shape: Shape) -> None:
 
 
 def _is_quoted(value: str, kind: str) -> bool:
+    """Whether a string would be a value of the type ``kind`` without its quotes."""
     if kind == "bool":
         return value in {"true", "false"}
     return bool(_SAFE_NUMBER.match(value)) and (kind == "number" or "." not in value)

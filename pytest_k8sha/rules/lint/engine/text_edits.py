@@ -37,9 +37,13 @@ def replaced(node: Node, text: str) -> Edits:
 
 def renamed(node: Node, name: str) -> Edits:
     """Renames the key of a value."""
-    if node.key and node.key[0] == node.key[2]:
-        return (Edit(node.key[:2], node.key[2:], name),)
-    return ()
+    if not node.key:
+        return ()
+
+    line, column, end_line, end_column = node.key
+    if line != end_line:
+        return ()
+    return (Edit((line, column), (end_line, end_column), name),)
 
 
 def wrapped(node: Node) -> Edits:
@@ -85,13 +89,16 @@ def comments_of(report: Report, node: Node, first: int, last: int) -> list[str]:
     if any(n.style in {"|", ">"} for n in scalars):
         return []
 
+    # For each line, the column after its last key or value. A # before that column is part of a string.
     ends: dict[int, int] = {}
     for below in node.walk():
         if below.key is not None:
-            ends[below.key[2]] = max(ends.get(below.key[2], 0), below.key[3] + 1)
+            _, _, end_line, end_column = below.key
+            ends[end_line] = max(ends.get(end_line, 0), end_column + 1)  # with the colon
 
     for below in scalars:
-        ends[below.end[0]] = max(ends.get(below.end[0], 0), below.end[1])
+        end_line, end_column = below.end
+        ends[end_line] = max(ends.get(end_line, 0), end_column)
 
     rests = (report.lines[line][ends.get(line, 0) :].strip() for line in range(first, last + 1))
     return [rest for rest in rests if rest.startswith("#")]

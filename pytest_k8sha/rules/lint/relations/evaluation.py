@@ -1,4 +1,8 @@
-"""Applies the declared relations to a set of manifests."""
+"""Applies the declared relations to a set of manifests.
+
+A relation says what must hold between fields: a name refers to an object that exists, only one object claims a
+value, one period is shorter than another, a quorum is odd, or a schedule parses. `schema` describes each kind.
+"""
 
 from __future__ import annotations
 
@@ -70,6 +74,7 @@ BAD_CRON = Rule(
     "The backup or job never runs, or runs at other times.",
     "correct the schedule",
 )
+# Matches what stands in for a value: a variable, "<schedule>", "SCHEDULE" or an empty string.
 _NO_VALUE = re.compile(f"{PLACEHOLDER.pattern}|<|^[A-Z_]*$")
 _RULES = {
     Reference: UNRESOLVED,
@@ -82,8 +87,11 @@ _RULES = {
 
 @dataclass
 class Evaluation:
-    """``rules`` has those of the systems by id. ``unresolved`` has the references to custom resources that may exist
-    elsewhere, if the manifests have others of the kind. ``checked`` has the objects with a decided relation."""
+    """What the relations found in one set of manifests.
+
+    ``rules`` has those of the systems by id. ``unresolved`` has the references to custom resources that may exist
+    elsewhere, if the manifests have others of the kind. ``checked`` has the objects with a decided relation.
+    """
 
     rules: Mapping[str, Rule]
     findings: list[Finding] = field(default_factory=list)
@@ -93,15 +101,20 @@ class Evaluation:
     """The reported claims, by their two objects and their field. Kubernetes and a system can declare the same one."""
 
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
+        """Adds a finding about the value ``name``. The rule, code and remedy of the relation replace the general
+        ones."""
+        code, message, remedy = problem
         general = next(
             (rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)]
         )
-        rule, (code, message, remedy) = self.rules.get(relation.rule, general), problem
+        rule = self.rules.get(relation.rule, general)
+
+        # helm renders an unknown namespace as default, so only another namespace is certain to be the real one.
         is_placed = (
             code == "namespace-not-admitted" and at.obj["metadata"].get("namespace") != "default"
         )
-        # helm renders an unknown namespace as default.
         severity: Severity = "error" if is_placed else relation.severity
+
         code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
         self.findings.append(rule.failed(code, at, message, relation.remedy or remedy, severity))
 
@@ -127,9 +140,9 @@ def evaluate(
                     if link:
                         links.append(link)
             elif isinstance(relation, Claim):
-                _claims(relation, fields, result)
+                _check_claims(relation, fields, result)
             else:
-                _amounts(relation, [match for _, match in fields], result)
+                _check_amounts(relation, [match for _, match in fields], result)
 
     # References come last, because whether one is a mistake depends on all the others.
     _resolve(links, Resolver(applied, links, counts), result)
@@ -159,6 +172,7 @@ def _fields_at(
 
 
 def _resolve(links: list[Link], resolver: Resolver, result: Evaluation) -> None:
+    """Reports the problems of each reference, and records those whose target may or may not exist."""
     for link in links:
         problems = list(resolver.problems(link))
         for problem in problems:
@@ -179,30 +193,35 @@ def amount_mistakes(obj: Object, file: Path, rule: Rule) -> list[Finding]:
     for relation in (
         each for _, relations in read(file) for each in relations if each.rule == rule.id
     ):
-        _amounts(relation, list(find(Field(obj, FieldPath(obj)), relation.at)), result)
+        _check_amounts(relation, list(find(Field(obj, FieldPath(obj)), relation.at)), result)
     return result.findings
 
 
-def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) -> None:
+def _check_amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) -> None:
+    """Applies a relation about numbers or times: a limit, a quorum or a schedule."""
     if isinstance(relation, Limit):
-        _limits(relation, fields, result)
+        _check_limits(relation, fields, result)
     elif isinstance(relation, Quorum):
-        _quorums(
-            relation, [match for match in fields if _runs(match.at.obj, relation.runs)], result
-        )
+        running = [match for match in fields if _runs(match.at.obj, relation.runs)]
+        _check_quorums(relation, running, result)
     elif isinstance(relation, Schedule):
-        for value, at, _ in (match for match in fields if not _NO_VALUE.search(str(match.value))):
-            try:
-                if str(value).lstrip().startswith("@") and not relation.descriptors:
-                    raise cron.CronError(
-                        f"its controller does not accept a descriptor such as {value}"
-                    )
-                cron.parse(str(value), relation.fields)
-            except cron.CronError as error:
-                remedy = f"write {'second, ' * (relation.fields == 6)}minute, hour, day, month and day of the week"
-                result.add(
-                    relation, at, ("invalid-schedule", f"{error}, so {relation.effect}", remedy)
-                )
+        _check_schedules(relation, fields, result)
+
+
+def _check_schedules(schedule: Schedule, fields: Sequence[Field], result: Evaluation) -> None:
+    """Reports the cron expressions that their controller refuses."""
+    for value, at, _ in fields:
+        if _NO_VALUE.search(str(value)):
+            continue
+
+        try:
+            if str(value).lstrip().startswith("@") and not schedule.descriptors:
+                raise cron.CronError(f"its controller does not accept a descriptor such as {value}")
+            cron.parse(str(value), schedule.fields)
+        except cron.CronError as error:
+            second = "second, " if schedule.fields == 6 else ""
+            remedy = f"write {second}minute, hour, day, month and day of the week"
+            result.add(schedule, at, ("invalid-schedule", f"{error}, so {schedule.effect}", remedy))
 
 
 def _runs(obj: Object, pattern: str) -> bool:
@@ -221,7 +240,10 @@ def _text(obj: Object, path: str, default: str = "") -> str:
     return next((str(match.value) for match in find(Field(obj, FieldPath(obj)), path)), default)
 
 
-def _claims(claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Evaluation) -> None:
+def _check_claims(
+    claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Evaluation
+) -> None:
+    """Reports each object that claims a value which an earlier one has claimed."""
     owners: dict[tuple[str, ...], Manifest] = {}
     for manifest, (value, at, _) in fields:
         context = (_text(manifest.data, path, default) for path, default in claim.within.items())
@@ -271,7 +293,7 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
     )
 
 
-def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
+def _check_limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
     """Reports the fields in which the value ``limit.less`` is not less than ``limit.than``."""
     low_default, high_default = limit.defaults
     zero_is_limit = limit.zero_is_limit or high_default == 0
@@ -309,7 +331,7 @@ def _contradiction(limit: Limit, low: str, high: str, at: FieldPath) -> tuple[st
     return code, message, ", or ".join(changes)
 
 
-def _quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> None:
+def _check_quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> None:
     """Reports an even number of voting members. With ``shared_by``, several objects form one quorum."""
     groups: dict[object, list[Field]] = defaultdict(list)
     for index, match in enumerate(fields):

@@ -106,6 +106,7 @@ def _flag_values(arguments: list[_Match], flag: str) -> list[_Match]:
 
 
 def _holds(item: _Match, condition: str) -> bool:
+    """Whether an item meets a condition: ``path`` has a value, ``path=value``, or ``!`` before either."""
     if condition.startswith("!"):
         return not _holds(item, condition[1:])
 

@@ -30,7 +30,10 @@ Problem = tuple[str, str, str]
 
 @dataclass(frozen=True, eq=False)
 class Link:
-    """One reference. ``namespace`` is empty if it does not matter, or is chosen when the manifests are applied."""
+    """One reference from ``source`` to the object with this ``kind``, ``namespace`` and ``name``.
+
+    ``namespace`` is empty if it does not matter, or is chosen when the manifests are applied.
+    """
 
     reference: Reference
     source: Manifest
@@ -41,7 +44,7 @@ class Link:
 
     @classmethod
     def of(cls, reference: Reference, source: Manifest, field: Field) -> Link | None:
-        """Returns None for an optional reference, a variable, and a kind that the declaration does not have."""
+        """Returns the reference in a field; None if it is optional, a variable, or to a kind that is not declared."""
         siblings = field.siblings
         kind = _target_kind(reference, siblings)
         match = re.fullmatch(reference.form, field.value) if isinstance(field.value, str) else None
@@ -57,16 +60,17 @@ class Link:
 
     @property
     def is_built_in(self) -> bool:
+        """Whether the target exists without a manifest."""
         return any(fnmatchcase(self.name, pattern) for pattern in self.reference.built_in)
 
     @property
     def is_custom(self) -> bool:
         """Whether the target is a custom resource. Operators create many objects of Kubernetes' own kinds."""
-        return "." in self.kind[0] and not re.fullmatch(
-            r"\w+(\.authorization)?\.k8s\.io", self.kind[0]
-        )
+        group, _ = self.kind
+        return "." in group and not re.fullmatch(r"\w+(\.authorization)?\.k8s\.io", group)
 
     def reaches(self, target: Manifest) -> bool:
+        """Whether an object is, or may be, in the namespace that the reference looks in."""
         return not self.namespace or _namespace(target) in {"", self.namespace}
 
 
@@ -88,7 +92,10 @@ def _spellings(name: str) -> set[str]:
 
 
 class Resolver:
-    """``counts`` has how often all inputs, also those that are linted separately, define each kind and name."""
+    """Looks up the targets of the references in one set of manifests.
+
+    ``counts`` has how often all inputs, also those that are linted separately, define each kind and name.
+    """
 
     def __init__(
         self, applied: ManifestSet, links: Sequence[Link], counts: Mapping[tuple[Kind, str], int]
@@ -131,6 +138,7 @@ class Resolver:
             yield from self._missing_target(link)
 
     def _missing_target(self, link: Link) -> Iterator[Problem]:
+        """Reports a reference without a target, if the manifests have a sign that this is a mistake."""
         if not self.applied.complete or link.is_built_in:
             return
         sign = self._sign(link)
@@ -185,6 +193,8 @@ class Resolver:
         if link.kind not in self._similar:
             index = self._similar[link.kind] = defaultdict(list)
             for manifest in self.of_kind[link.kind]:
+                # The name without its first word, and without the hash that kustomize appends. "=" marks these in
+                # the index, because they must match exactly.
                 shorter = {
                     manifest.name.partition("-")[2],
                     re.sub(r"-[2-9b-df-hkmt]{10}$", "", manifest.name),
@@ -230,6 +240,7 @@ class Resolver:
 
 
 def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
+    """Yields the conditions of a reference (``requires``, ``member``, ``excludes``) that its target does not meet."""
     reference = link.reference
     name = f"{target.kind} {target.name}"
     source = link.source.data
@@ -275,6 +286,7 @@ def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
 
 
 def _missing_keys(link: Link, target: Manifest) -> Iterator[Problem]:
+    """Reports the keys that a reference names and that its ConfigMap or Secret lacks."""
     keys: set[object] = set()
     for section in ("data", "stringData", "binaryData"):
         keys.update(target.data.get(section) or ())

@@ -21,8 +21,11 @@ Kind = tuple[str, str]
 
 @dataclass(kw_only=True, eq=False)
 class Relation:
-    """``at`` is the path of the field, and ``effect`` says what a mistake leads to. ``rule`` and ``code`` replace the
-    general ones with a rule of the same system and its cause code, in which ``{name}`` stands for a target's name."""
+    """One entry of a ``relations.yaml``.
+
+    ``at`` is the path of the field, and ``effect`` says what a mistake leads to. ``rule`` and ``code`` replace the
+    general ones with a rule of the same system and its cause code, in which ``{name}`` stands for a target's name.
+    """
 
     at: str
     effect: str

@@ -43,6 +43,7 @@ _OBJECT_FIELDS = ("apiVersion", "kind", "metadata")
 
 @lint_rule(DEFINITION, kinds=[(GROUP, KIND)])
 def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports a definition that the API server rejects, and a status that is not a subresource."""
     spec = crd.get("spec") or {}
     at = FieldPath(crd, ("spec",))
     group = spec.get("group")
@@ -122,6 +123,8 @@ def _same_file(manifest: Manifest) -> LintFinding:
 
 
 def _shape(version: Object) -> Shape:
+    """Returns the shape of the objects of one version. The fields that every object has, and the status, are not
+    checked."""
     shape = from_openapi(_as_enforced(version["schema"]["openAPIV3Schema"]))
     shape.fields |= dict.fromkeys((*_OBJECT_FIELDS, "status"), Shape("any"))
     return replace(shape, required=shape.required - {"status"})

@@ -143,6 +143,7 @@ def _quantities(resources: Object | None) -> dict[str, Any]:
 
 
 def _limits_out_of_order(fields: Object, at: FieldPath) -> Iterator[Finding]:
+    """Reports the amounts of a LimitRange that violate min <= defaultRequest <= default <= max."""
     for low, high in combinations(_ASCENDING, 2):
         for name in sorted(fields[low].keys() & fields[high].keys()):
             if fields[low][name] > fields[high][name]:
@@ -155,6 +156,7 @@ def _limits_out_of_order(fields: Object, at: FieldPath) -> Iterator[Finding]:
 
 
 def _defaults_above_ratio(fields: Object, at: FieldPath) -> Iterator[Finding]:
+    """Reports defaults that exceed the ``maxLimitRequestRatio`` of their own LimitRange."""
     for name, ratio in fields["maxLimitRequestRatio"].items():
         limit = (fields["default"] or fields["max"]).get(name)
         request = fields["defaultRequest"].get(name)
@@ -175,6 +177,7 @@ def limit_range(limits: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "Namespace")])
 def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
+    """Reports invalid Pod Security labels, and a namespace that has a level to report but none to enforce."""
     at = FieldPath(namespace, ("metadata", "labels"))
     labels = {
         key: value for key, value in labels_of(namespace).items() if key.startswith(_POD_SECURITY)

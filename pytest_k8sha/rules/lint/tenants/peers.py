@@ -207,7 +207,10 @@ def _all_namespaces(direction: str, at: FieldPath) -> Finding:
 
 
 def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
-    """Helm sets the label ``name`` on a namespace that it creates, so it may exist on one that is not in the files."""
+    """Reports a peer that selects namespaces by the label ``name``, which no manifest sets.
+
+    Helm sets the label ``name`` on a namespace that it creates, so it may exist on one that is not in the files.
+    """
     name = required_labels(peer.get("namespaceSelector")).get("name")
     namespaces = scope.by_name("", "Namespace")
     if not name or any(
@@ -230,6 +233,7 @@ def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
 
 
 def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
+    """Reports a peer that selects the DNS pods without their namespace."""
     for number, peer in enumerate(peers):
         if (
             peer.keys() == {"podSelector"}

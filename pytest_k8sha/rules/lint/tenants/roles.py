@@ -33,6 +33,8 @@ EMPTY_RULE = Rule(
 
 _READ = ("get", "list", "watch")
 _WRITE = ("create", "update", "patch", "delete")
+_CREATE_OR_CHANGE = ("create", "update", "patch")
+_CHANGE_OR_DELETE = ("update", "patch", "delete")
 
 
 def _pairs(verbs: tuple[str, ...], group: str, *resources: str) -> list[Pair]:
@@ -42,13 +44,13 @@ def _pairs(verbs: tuple[str, ...], group: str, *resources: str) -> list[Pair]:
 _DANGEROUS = {
     "writes-endpoints": (
         [
-            *_pairs(_WRITE[:3], "", "endpoints"),
-            *_pairs(_WRITE[:3], "discovery.k8s.io", "endpointslices"),
+            *_pairs(_CREATE_OR_CHANGE, "", "endpoints"),
+            *_pairs(_CREATE_OR_CHANGE, "discovery.k8s.io", "endpointslices"),
         ],
         "can send the traffic of a Service to the pods of another tenant (TEN-HIJ-001, TEN-HIJ-002)",
     ),
     "writes-limits": (
-        _pairs(_WRITE[1:], "", "resourcequotas", "limitranges"),
+        _pairs(_CHANGE_OR_DELETE, "", "resourcequotas", "limitranges"),
         "can lift the limits of the namespace (TEN-QUO-006)",
     ),
     "writes-namespace": (
@@ -72,6 +74,7 @@ _SINGULAR = {kind.lower(): plural_of(kind).lower() for kind in SERVED if kind !=
 
 
 def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:
+    """Returns those of the permissions that a rule grants on all objects, and not only on some by name."""
     if rule.get("resourceNames"):
         return []
     return [pair for pair in pairs if access.Rule.of(rule).matches(pair)]
@@ -86,6 +89,7 @@ def _role_of(binding: Object, scope: Scope) -> Object:
 
 @lint_rule(WIDE_ROLE, kinds=[("rbac.authorization.k8s.io", "RoleBinding")])
 def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports what the role of a binding to users or groups lets them do beyond what it seems to."""
     subjects = binding.get("subjects") or []
     if not any(
         s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects

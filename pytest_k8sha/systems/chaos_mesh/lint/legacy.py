@@ -148,8 +148,9 @@ def check(subject: Subject) -> None:
         "HTTPChaos": _check_http,
         "JVMChaos": _check_jvm,
         "IOChaos": _check_io,
+        "StressChaos": _check_stress,
+        "TimeChaos": _check_time,
     }
-    by_kind |= {"StressChaos": _check_stress, "TimeChaos": _check_time}
     if subject.kind in by_kind:
         by_kind[subject.kind](subject)
 
