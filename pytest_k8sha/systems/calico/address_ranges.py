@@ -21,9 +21,10 @@ def _assigns_pod_addresses(read: Reader) -> bool:
 def _ranges(read: Reader) -> Iterator[AddressRange]:
     objects = read(GROUPS[0], "IPPool") or read(GROUPS[1], "IPPool")
     pools = [(pool.get("spec") or {}, f"IPPool {name_of(pool)}") for pool in objects]
-    for installation in () if pools else read(OPERATOR_GROUP, "Installation"):
-        specs = value_at(installation, "spec.calicoNetwork.ipPools") or ()
-        pools += [(spec, f"Installation {name_of(installation)}") for spec in specs]
+    if not pools:
+        for installation in read(OPERATOR_GROUP, "Installation"):
+            specs = value_at(installation, "spec.calicoNetwork.ipPools") or ()
+            pools += [(spec, f"Installation {name_of(installation)}") for spec in specs]
 
     for spec, source in pools:
         if "LoadBalancer" in (spec.get("allowedUses") or ()):

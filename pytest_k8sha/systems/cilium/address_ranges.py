@@ -9,18 +9,19 @@ from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 
 
 def _ranges(read: Reader) -> Iterator[AddressRange]:
-    for config_map in read("", "ConfigMap", CONFIG_MAP) if read("cilium.io", "CiliumNode") else ():
-        data = config_map.get("data") or {}
-        if (
-            data.get("ipam", "cluster-pool") == "cluster-pool"
-            and data.get("cni-chaining-mode", "none") == "none"
-        ):
-            for family, default in (("ipv4", "true"), ("ipv6", "false")):
-                cidrs = data.get(f"cluster-pool-{family}-cidr", "").replace(",", " ").split()
-                if data.get(f"enable-{family}", default) == "true":
-                    yield from (
-                        AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}") for cidr in cidrs
-                    )
+    if read("cilium.io", "CiliumNode"):
+        for config_map in read("", "ConfigMap", CONFIG_MAP):
+            data = config_map.get("data") or {}
+            if (
+                data.get("ipam", "cluster-pool") == "cluster-pool"
+                and data.get("cni-chaining-mode", "none") == "none"
+            ):
+                for family, default in (("ipv4", "true"), ("ipv6", "false")):
+                    cidrs = data.get(f"cluster-pool-{family}-cidr", "").replace(",", " ").split()
+                    if data.get(f"enable-{family}", default) == "true":
+                        yield from (
+                            AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}") for cidr in cidrs
+                        )
 
     for pool in read("cilium.io", "CiliumPodIPPool"):
         for cidr in (

@@ -319,9 +319,10 @@ class GatewayObjects:
                         if target.group == GROUP and target.kind in PARENTS
                         else None
                     )
-                    for listener in self.listeners(parent, ref) if parent else ():
-                        if not self.refusal(listener, route):
-                            attached.setdefault(listener, []).append(route)
+                    if parent:
+                        for listener in self.listeners(parent, ref):
+                            if not self.refusal(listener, route):
+                                attached.setdefault(listener, []).append(route)
                 except Inconclusive:
                     # `pytest_k8sha.systems.gateway_api.references` reports it for the route.
                     continue

@@ -82,11 +82,12 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
 
 
 def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
-    for line in sections[0].lines[:1] if sections[1:] else ():
-        message = "HAProxy does not start, because this line is before the first section"
-        yield SYNTAX.failed(
-            "outside-section", file.at_line(line.number), message, "move it into a section"
-        )
+    if sections[1:]:
+        for line in sections[0].lines[:1]:
+            message = "HAProxy does not start, because this line is before the first section"
+            yield SYNTAX.failed(
+                "outside-section", file.at_line(line.number), message, "move it into a section"
+            )
 
     has_conditions = ".if" in file.text
     for section in sections[1:]:
@@ -96,16 +97,20 @@ def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
             yield SYNTAX.failed("yaml-syntax", file.at_line(section.header.number), message, remedy)
 
         names = set()
-        for server in (
-            section.declared("server") if section.kind != "peers" and not has_conditions else ()
-        ):
-            name = server.argument(1)
-            if name in names and "id" not in server.arguments:
-                message = f"HAProxy does not start, because {section} has two servers called {name}"
-                yield SYNTAX.failed(
-                    "duplicate-server", file.at_line(server.number), message, "rename one of them"
-                )
-            names.add(name)
+        if section.kind != "peers" and not has_conditions:
+            for server in section.declared("server"):
+                name = server.argument(1)
+                if name in names and "id" not in server.arguments:
+                    message = (
+                        f"HAProxy does not start, because {section} has two servers called {name}"
+                    )
+                    yield SYNTAX.failed(
+                        "duplicate-server",
+                        file.at_line(server.number),
+                        message,
+                        "rename one of them",
+                    )
+                names.add(name)
 
     if sections[1:] and not file.text.endswith("\n"):
         message = "HAProxy 2.3 and later do not start, because the last line has no line break"
@@ -118,32 +123,35 @@ def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
 def _references(
     file: TextFile, section: Section, backends: dict[str, Section], all_backends: set[str]
 ) -> Iterator[Finding]:
-    for line in section.lines if section.kind in {"frontend", "listen"} else ():
-        name = line.argument(1)
-        mistake = partial(SYNTAX.failed, at=file.at_line(line.number))
-        if line.argument(0) not in {"default_backend", "use_backend"} or re.search(
-            r"[%$\"']", name
-        ):
-            continue
+    if section.kind in {"frontend", "listen"}:
+        for line in section.lines:
+            name = line.argument(1)
+            mistake = partial(SYNTAX.failed, at=file.at_line(line.number))
+            if line.argument(0) not in {"default_backend", "use_backend"} or re.search(
+                r"[%$\"']", name
+            ):
+                continue
 
-        if name not in all_backends:
-            has_colon = f"{name}:" in backends
-            reason = (
-                f"the colon is part of the name `{name}:`"
-                if has_colon
-                else "there is no such backend"
-            )
-            listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (
-                ", …" if len(backends) > LISTED_BACKENDS else ""
-            )
-            message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
-            remedy = (
-                "remove the colon" if has_colon else f"define it, or use one of: {listed or 'none'}"
-            )
-            yield mistake("unknown-backend", message=message, remedy=remedy)
-        elif name in backends and (section.mode, backends[name].mode) == ("http", "tcp"):
-            message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
-            yield mistake("mode-mismatch", message=message, remedy="give both the same mode")
+            if name not in all_backends:
+                has_colon = f"{name}:" in backends
+                reason = (
+                    f"the colon is part of the name `{name}:`"
+                    if has_colon
+                    else "there is no such backend"
+                )
+                listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (
+                    ", …" if len(backends) > LISTED_BACKENDS else ""
+                )
+                message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
+                remedy = (
+                    "remove the colon"
+                    if has_colon
+                    else f"define it, or use one of: {listed or 'none'}"
+                )
+                yield mistake("unknown-backend", message=message, remedy=remedy)
+            elif name in backends and (section.mode, backends[name].mode) == ("http", "tcp"):
+                message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
+                yield mistake("mode-mismatch", message=message, remedy="give both the same mode")
 
 
 def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
