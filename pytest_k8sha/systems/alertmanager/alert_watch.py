@@ -1,4 +1,8 @@
-"""Polls the alerts that a plan expects while a cluster is down, to see whether they fire and notify a receiver."""
+"""Polls the alerts that a plan expects while a cluster is down, to see whether they fire and notify a receiver.
+
+Alertmanager counts notifications, but not for each alert. So an alert counts as notified once it
+fires and the count is higher than at the last poll in which the alert was absent.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,9 @@ class Look:
     """One poll of Alertmanager: the alerts by name, or the ``problem`` that prevented reading them."""
 
     asked: float
+    """When the poll started."""
     answered: float
+    """When the poll ended."""
     alerts: Mapping[str, list[Alert]]
     problem: str = ""
     notified: frozenset[str] = frozenset()
@@ -99,23 +105,17 @@ class AlertWatch(Poller):
 
     def before(self, fault: Fault) -> Look | None:
         """Returns the last successful poll before a fault."""
-        return next(
-            (
-                poll
-                for poll in reversed(self.looks)
-                if poll.answered < fault.start and not poll.problem
-            ),
-            None,
-        )
+        for poll in reversed(self.looks):
+            if poll.answered < fault.start and not poll.problem:
+                return poll
+        return None
 
     def fired(self, name: str, loss: Fault) -> Look | None:
         """Returns the last poll after the fault in which the alert was firing."""
-        polls = (
-            poll
-            for poll in reversed(self.looks)
-            if poll.asked > loss.start and poll.alerts.get(name)
-        )
-        return next(polls, None)
+        for poll in reversed(self.looks):
+            if poll.asked > loss.start and poll.alerts.get(name):
+                return poll
+        return None
 
     def hushed(self, name: str, look: Look) -> str:
         """Returns why a firing alert does not reach its receiver; empty if it does."""
@@ -134,16 +134,21 @@ class AlertWatch(Poller):
         )
 
     def _time_until(self, since: Fault, condition: Callable[[Look], bool]) -> Interval:
+        """Returns the seconds from a fault until the first poll that meets the condition.
+
+        Both the fault and the change happen at some moment within a span, so the result is an
+        interval. It has no upper bound if no poll meets the condition.
+        """
         begin = since.start
         end = since.end or since.start
-        lo = 0.0
+        at_least = 0.0
         for poll in list(self.looks):
             if poll.problem or poll.answered < begin:
                 continue
             if condition(poll):
-                return Interval(min(lo, poll.answered - begin), poll.answered - begin)
-            lo = max(lo, poll.asked - end)
-        return Interval(lo, inf)
+                return Interval(min(at_least, poll.answered - begin), poll.answered - begin)
+            at_least = max(at_least, poll.asked - end)
+        return Interval(at_least, inf)
 
     def _await(
         self,
@@ -164,6 +169,7 @@ class AlertWatch(Poller):
         wait_at_most(settled, goal="the alerts", timeout=timeout, interval=PERIOD / 5, growth=1.0)
 
     def look(self) -> float:
+        """Polls once, appends the result to ``looks``, and returns the seconds until the next poll."""
         started = clock.now()
         alerts_by_name = {name: list[Alert]() for name in self.plan.expected}
         problem = ""
@@ -188,6 +194,7 @@ class AlertWatch(Poller):
             for name, alerts in alerts_by_name.items():
                 if not alerts:
                     self._sent_when_inactive[name][sent.process] = sent.arrived
+                # Without an earlier count from the same process, an increase cannot be shown.
                 elif sent.arrived > self._sent_when_inactive[name].get(sent.process, inf):
                     notified.add(name)
 

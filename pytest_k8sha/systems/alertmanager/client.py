@@ -1,6 +1,12 @@
-"""A client for Alertmanager's alerts and silences (API v2,
-https://github.com/prometheus/alertmanager/blob/main/api/v2/openapi.yaml), its notification metrics, and the rules of
-Prometheus (API v1, https://prometheus.io/docs/prometheus/latest/querying/api/#rules)."""
+"""A client that reads the state of alerting from Alertmanager and Prometheus.
+
+Prometheus evaluates alerting rules (`Rule`), and sends the alerts that fire to Alertmanager
+(`Alert`). Unless a silence (`Silence`), an inhibition or a time interval suppresses an alert,
+Alertmanager notifies a receiver, which its metrics count (`Sent`). `Monitor` reads all four.
+
+- Alertmanager: https://github.com/prometheus/alertmanager/blob/main/api/v2/openapi.yaml
+- Prometheus: https://prometheus.io/docs/prometheus/latest/querying/api/#rules
+"""
 
 from __future__ import annotations
 
@@ -16,49 +22,58 @@ from pytest_k8sha.core import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
 
 TIMEOUT = 5.0
-_REQUESTS = "alertmanager_notification_requests_total"
-_FAILED = "alertmanager_notification_requests_failed_total"
-_SPECIAL = re.compile(r"([\\.+*?()|\[\]{}^$])")
+_REQUESTS_METRIC = "alertmanager_notification_requests_total"
+_FAILED_REQUESTS_METRIC = "alertmanager_notification_requests_failed_total"
+_REGEX_METACHARACTER = re.compile(r"([\\.+*?()|\[\]{}^$])")
 
 
 @dataclass(frozen=True)
 class Alert:
-    """An unresolved alert. ``hushed`` says why it is suppressed; empty if it is not."""
+    """An alert that Alertmanager has received, and that is not resolved."""
 
     labels: Mapping[str, str]
     receivers: tuple[str, ...]
+    """The names of the receivers to which it is routed."""
     hushed: str = ""
+    """Why it is suppressed, such as "silenced by ID"; empty if it is not."""
 
 
 @dataclass(frozen=True)
 class Sent:
-    """The notification count of one Alertmanager. ``arrived`` is the number delivered to any receiver, ``process``
-    identifies the Alertmanager, and ``peers`` is the size of its cluster, including itself."""
+    """The notification count of one Alertmanager replica."""
 
     arrived: float
+    """The number of notifications that it has delivered, to any receiver."""
     process: float
+    """The start time of its process, which tells replicas and restarts apart."""
     peers: int
+    """The number of replicas in its cluster, including itself."""
 
 
 @dataclass(frozen=True)
 class Silence:
-    """An active silence. Each matcher is (label name, value, is regex, is equal)."""
+    """An active silence. It suppresses the alerts for which all of its matchers hold."""
 
     matchers: tuple[tuple[str, str, bool, bool], ...]
+    """Each is (label name, value, is regex, is equal): ``job!~"a.*"`` is ("job", "a.*", True, False)."""
     said: str
+    """A description for messages: when it ends, who created it, and its comment."""
 
     def hits(self, labels: Mapping[str, str]) -> bool | None:
         """Whether it silences an alert with these labels; None if that depends on other labels."""
-        fits = [
-            _fits(labels.get(name), value, regex=regex, equal=equal)
+        results = [
+            _matcher_holds(labels.get(name), value, regex=regex, equal=equal)
             for name, value, regex, equal in self.matchers
         ]
-        if False in fits:
+        if False in results:
             return False
-        return None if None in fits else True
+        if None in results:
+            return None
+        return True
 
 
-def _fits(actual: str | None, value: str, *, regex: bool, equal: bool) -> bool | None:
+def _matcher_holds(actual: str | None, value: str, *, regex: bool, equal: bool) -> bool | None:
+    """Returns whether a matcher holds for a label's value; None if that value is unknown."""
     if actual is None:
         return None
     matches = bool(re.fullmatch(value, actual)) if regex else actual == value
@@ -67,18 +82,23 @@ def _fits(actual: str | None, value: str, *, regex: bool, equal: bool) -> bool |
 
 @dataclass(frozen=True)
 class Rule:
-    """An alerting rule. ``wait`` is its ``for`` in seconds; ``health`` is ok, err or unknown."""
+    """An alerting rule that Prometheus has loaded."""
 
     name: str
     labels: Mapping[str, str]
     wait: float
+    """Its ``for``: the seconds for which the expression must hold before the alert fires."""
     health: str
+    """The result of its last evaluation: "ok", "err", or "unknown" before the first one."""
     problem: str = ""
+    """The error of its last evaluation."""
 
 
 @dataclass(frozen=True)
 class Monitor:
-    """``alertmanager`` and ``prometheus`` are base URLs; ``token`` is sent with each request.
+    """A read-only client for one Alertmanager and, optionally, one Prometheus.
+
+    ``alertmanager`` and ``prometheus`` are base URLs; ``token`` is sent with each request.
 
     Every method raises `Inconclusive` without a usable response.
     """
@@ -89,32 +109,27 @@ class Monitor:
 
     def alerts(self, names: Iterable[str]) -> list[Alert]:
         """Returns the unresolved alerts with these names (``alertname``), including silenced and inhibited ones."""
-        pattern = "|".join(_SPECIAL.sub(r"\\\1", name) for name in names)
+        pattern = "|".join(_REGEX_METACHARACTER.sub(r"\\\1", name) for name in names)
         label_filter = quote(f"alertname=~{json.dumps(pattern)}", safe="")
-        return [
-            _alert(alert)
-            for alert in self._get(self.alertmanager, f"/api/v2/alerts?filter={label_filter}")
-        ]
+        alerts = self._get(self.alertmanager, f"/api/v2/alerts?filter={label_filter}")
+        return [_parse_alert(alert) for alert in alerts]
 
     def sent(self) -> Sent:
-        """Counts delivered notifications from Alertmanager's request metrics, which are updated when a request ends.
-        The notification metrics are updated at the start, and would count one that is still being retried."""
-        text = self._request(self.alertmanager, "/metrics").text
-        metrics: dict[str, list[float]] = {}
-        for line in text.splitlines():
-            if not line.startswith("#"):
-                series, _, value = line.rpartition(" ")
-                with suppress(ValueError):
-                    metrics.setdefault(series.partition("{")[0], []).append(float(value))
+        """Returns how many notifications Alertmanager has delivered.
 
-        if _REQUESTS not in metrics:
+        It uses the request metrics, which are updated when a request ends. The notification metrics
+        are updated at the start, and would count a notification that is still being retried.
+        """
+        metrics = _parse_metrics(self._request(self.alertmanager, "/metrics").text)
+        if _REQUESTS_METRIC not in metrics:
             raise Inconclusive(
-                f"{self.alertmanager}/metrics does not count notifications: it has no {_REQUESTS}"
+                f"{self.alertmanager}/metrics does not count notifications: it has no {_REQUESTS_METRIC}"
             )
 
-        arrived = sum(metrics[_REQUESTS]) - sum(metrics.get(_FAILED, []))
+        arrived = sum(metrics[_REQUESTS_METRIC]) - sum(metrics.get(_FAILED_REQUESTS_METRIC, []))
         started = metrics.get("process_start_time_seconds", [0.0])[0]
-        return Sent(arrived, started, int(metrics.get("alertmanager_cluster_members", [1.0])[0]))
+        peers = int(metrics.get("alertmanager_cluster_members", [1.0])[0])
+        return Sent(arrived, started, peers)
 
     def silences(self) -> list[Silence]:
         """Returns the active silences."""
@@ -132,26 +147,17 @@ class Monitor:
         return active
 
     def rules(self) -> list[Rule]:
-        """The alerting rules that Prometheus has loaded."""
+        """Returns the alerting rules that Prometheus has loaded."""
         groups = self._get(self.prometheus, "/api/v1/rules?type=alert")["data"]["groups"]
-        return [
-            Rule(
-                r["name"],
-                r["labels"],
-                float(r["duration"]),
-                r["health"],
-                redact_text(r.get("lastError", "")),
-            )
-            for group in groups
-            for r in group["rules"]
-        ]
+        rules = []
+        for group in groups:
+            rules += [_parse_rule(rule) for rule in group["rules"]]
+        return rules
 
     def receivers(self) -> list[str]:
-        """The Alertmanagers that Prometheus sends its alerts to."""
-        alertmanagers = self._get(self.prometheus, "/api/v1/alertmanagers")["data"][
-            "activeAlertmanagers"
-        ]
-        return [alertmanager["url"] for alertmanager in alertmanagers]
+        """Returns the URLs of the Alertmanagers to which Prometheus sends its alerts."""
+        discovered = self._get(self.prometheus, "/api/v1/alertmanagers")["data"]
+        return [alertmanager["url"] for alertmanager in discovered["activeAlertmanagers"]]
 
     def _get(self, base: str, path: str) -> Any:
         reply = self._request(base, path)
@@ -175,14 +181,42 @@ class Monitor:
         return reply
 
 
-def _alert(alert: Mapping[str, Any]) -> Alert:
+def _parse_metrics(text: str) -> dict[str, list[float]]:
+    """Returns the values of each metric, one for each line such as ``name{label="a"} 3``."""
+    metrics: dict[str, list[float]] = {}
+    for line in text.splitlines():
+        if line.startswith("#"):
+            continue
+
+        series, _, value = line.rpartition(" ")
+        name = series.partition("{")[0]
+        with suppress(ValueError):
+            metrics.setdefault(name, []).append(float(value))
+    return metrics
+
+
+def _parse_rule(rule: Mapping[str, Any]) -> Rule:
+    return Rule(
+        name=rule["name"],
+        labels=rule["labels"],
+        wait=float(rule["duration"]),
+        health=rule["health"],
+        problem=redact_text(rule.get("lastError", "")),
+    )
+
+
+def _parse_alert(alert: Mapping[str, Any]) -> Alert:
     status = alert["status"]
-    # The last by time intervals.
-    reasons = {"silenced": "silencedBy", "inhibited": "inhibitedBy", "muted": "mutedBy"}
-    why = "; ".join(
-        f"{how} by {', '.join(status[key])}" for how, key in reasons.items() if status.get(key)
-    )
+    # These fields list the silences, the other alerts and the time intervals that suppress it.
+    fields = {"silenced": "silencedBy", "inhibited": "inhibitedBy", "muted": "mutedBy"}
+    reasons = []
+    for verb, key in fields.items():
+        if status.get(key):
+            reasons.append(f"{verb} by {', '.join(status[key])}")
+
+    suppression = ""
+    if status["state"] == "suppressed":
+        suppression = "; ".join(reasons) or "suppressed"
+
     receivers = tuple(receiver["name"] for receiver in alert["receivers"])
-    return Alert(
-        alert["labels"], receivers, (why or "suppressed") if status["state"] == "suppressed" else ""
-    )
+    return Alert(alert["labels"], receivers, suppression)

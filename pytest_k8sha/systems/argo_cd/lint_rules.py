@@ -18,6 +18,7 @@ _PLACED_BY = (
     "spec.destination.namespace",
 )
 """The fields that decide where an Application goes. Other fields may hold the templates of a Helm chart."""
+# Such as "{{ .values.region }}". The groups are the leading dot, if any, and "values".
 _PARAMETER = re.compile(r"\{\{ *(\.?)([A-Za-z_][\w-]*)[\w./-]* *\}\}")
 
 
@@ -37,11 +38,12 @@ def _has_value(node: object) -> bool:
 
 @lint_rule(NOT_PLACED, REJECTED, kinds=[(GROUP, "ApplicationSet")])
 def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
+    """Checks the generators of an ApplicationSet, and the fields of its template that place an Application."""
     spec = obj.get("spec") or {}
     at = FieldPath(obj, ("spec",))
     generators = spec.get("generators") or []
     for index, generator in enumerate(generators):
-        # 0 is a placeholder.
+        # The count is 0 for another kind of generator, and for an empty matrix, which is a placeholder.
         count = len(value_at(generator, "matrix.generators") or [])
         if count not in {0, 2}:
             message = f"a matrix needs exactly two generators, and this one has {count}"
@@ -73,10 +75,12 @@ def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
 
     for path in _PLACED_BY:
         text = str(value_at(spec, f"template.{path}") or "")
-        yield from _parameters(spec, text, FieldPath(obj, ("spec", "template", *path.split("."))))
+        yield from _parameter_mistakes(
+            spec, text, FieldPath(obj, ("spec", "template", *path.split(".")))
+        )
 
 
-def _provided(generator: Object) -> frozenset[str] | None:
+def _provided_parameters(generator: Object) -> frozenset[str] | None:
     """Returns the parameters of a generator; None if they depend on something outside the manifest."""
     if "clusters" in generator and not value_at(generator, "clusters.flatList"):
         return CLUSTER_PARAMETERS
@@ -88,10 +92,10 @@ def _provided(generator: Object) -> frozenset[str] | None:
     return frozenset(key.partition(".")[0] for element in elements for key in element)
 
 
-def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
+def _parameter_mistakes(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
     """Finds the parameters in a text of an ApplicationSet's template that will not be replaced."""
     is_go = bool(spec.get("goTemplate"))
-    by_generator = [_provided(generator) for generator in spec.get("generators") or []]
+    by_generator = [_provided_parameters(generator) for generator in spec.get("generators") or []]
     provided = [names for names in by_generator if names]
     has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
     for match in _PARAMETER.finditer(text):
@@ -168,16 +172,21 @@ def _permits_destination(project: Object, target: Object) -> bool:
 
 
 def _matches(value: str | None, pattern: str | None) -> bool:
-    """In doubt, as with a negation or a variable, a value matches. The spellings of a URL are treated alike."""
-    value, pattern = (
-        re.sub(r"^\w+://|(\.git)?/?$", "", (t or "").lower()).replace(":", "/")
-        for t in (value, pattern)
-    )
-    return (
-        not (value and pattern)
-        or bool(re.search(r"[!${<]", value + pattern))
-        or fnmatchcase(value, pattern)
-    )
+    """Returns whether a value matches a glob pattern of an AppProject.
+
+    In doubt, as with a negation or a variable, it matches. The spellings of a URL are treated
+    alike.
+    """
+    value = _normalize(value)
+    pattern = _normalize(pattern)
+    if not value or not pattern or re.search(r"[!${<]", value + pattern):
+        return True
+    return fnmatchcase(value, pattern)
+
+
+def _normalize(text: str | None) -> str:
+    """Converts ``https://Example.com/org/app.git`` to ``example.com/org/app``."""
+    return re.sub(r"^\w+://|(\.git)?/?$", "", (text or "").lower()).replace(":", "/")
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -4,7 +4,10 @@ from pytest_k8sha.extension import Object, ReadinessRule, redact_text
 
 
 def _is_healthy(status: Object) -> tuple[bool, str] | None:
-    """Uses the phase, because the old pods keep a Rollout Available during an update."""
+    """Returns whether a Rollout is healthy, and a description; None if it has no phase yet.
+
+    Uses the phase, because the old pods keep a Rollout Available during an update.
+    """
     if "phase" not in status:
         return None
     description = f"its phase is {status['phase']} {redact_text(status.get('message', ''))}"

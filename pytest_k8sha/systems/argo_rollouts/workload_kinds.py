@@ -70,12 +70,17 @@ def update_parameters(workload: Workload) -> tuple[str, Object]:
 
 
 def _check_paused(workload: Workload) -> Finding:
-    """A Rollout also pauses at the steps of its strategy, which is a finding only after `LONG_PAUSE`."""
+    """Checks that a Rollout is not left paused between two versions.
+
+    A Rollout also pauses at the steps of its strategy, which is a finding only after `LONG_PAUSE`.
+    """
     status = workload.obj.get("status") or {}
     pauses = [age(pause["startTime"]) for pause in status.get("pauseConditions") or []]
     is_behind = (status.get("updatedReplicas") or 0) < workload.replicas
-    between = status.get("currentPodHash") != status.get("stableRS") or is_behind
-    paused = between and (bool(workload.spec.get("paused")) or max(pauses, default=0) > LONG_PAUSE)
+    is_updating = status.get("currentPodHash") != status.get("stableRS") or is_behind
+    paused = is_updating and (
+        bool(workload.spec.get("paused")) or max(pauses, default=0) > LONG_PAUSE
+    )
     if pauses and not paused:
         return Finding.skipped(workload, "it is waiting at a step of its strategy")
 

@@ -13,12 +13,14 @@ if TYPE_CHECKING:
 
 
 def spec_of(obj: Object) -> tuple[Object, FieldPath]:
+    """Returns the workflow spec of a definition, and its location. A CronWorkflow has it one level deeper."""
     if obj["kind"] == "CronWorkflow":
         return obj["spec"]["workflowSpec"], FieldPath(obj, ("spec", "workflowSpec"))
     return obj["spec"], FieldPath(obj, ("spec",))
 
 
 def templates(obj: Object) -> list[tuple[Object, FieldPath]]:
+    """Returns the templates of a definition, each with its location."""
     spec, at = spec_of(obj)
     return [
         (template, at / "templates" / index)
@@ -54,6 +56,7 @@ def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bo
     it; one that nothing in ``scope`` calls is submitted as it is."""
     pending = [obj]
     visited = {id(obj)}
+    # The list grows during the loop, as the search goes up to the callers.
     for current in pending:
         if has(spec_of(current)[0]):
             continue
@@ -73,6 +76,7 @@ def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bo
 
 
 def _calls(caller: Object, obj: Object) -> bool:
+    """Returns whether another definition refers to ``obj``, as a whole or to one of its templates."""
     references = [
         call.get("templateRef")
         for template, at in templates(caller)

@@ -20,6 +20,7 @@ CANNOT_START = Rule(
     "The API server accepts it, and the controller rejects it only when it is needed.",
     "define the template or parameter that it refers to",
 )
+# Such as "{{inputs.parameters.namespace}}". The groups are "inputs" and "namespace".
 _PARAMETER = re.compile(r"\{\{\s*(inputs|workflow)\.parameters\.([\w-]+)\s*\}\}")
 
 
@@ -42,7 +43,7 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
     for key in ("entrypoint", "onExit"):
         if spec.get(key):  # a template gets its arguments when it is submitted
             arguments = None if is_template else definitions.parameters(spec, "arguments")
-            yield from _call(spec[key], by_name, arguments, at / key)
+            yield from _call_mistakes(spec[key], by_name, arguments, at / key)
 
     for template, location in templates:
         defined = {"inputs": definitions.parameters(template, "inputs")}
@@ -55,7 +56,7 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
             yield from _undefined_parameters(template, defined, location)
 
         for call, call_at in calls:
-            yield from _step(call, call_at, by_name, scope)
+            yield from _step_mistakes(call, call_at, by_name, scope)
             tasks = {task["name"] for task, _ in calls}
             for name in set(call.get("dependencies") or []) - tasks:
                 message = (
@@ -71,6 +72,7 @@ def _undefined_parameters(
     """Finds the parameters that a template uses, and that ``defined`` lacks for a source that it has."""
     used = _PARAMETER.findall(json.dumps(template, default=str))
     for source, name in dict.fromkeys(used):
+        # Argo provides workflow.parameters.json itself: it holds all parameters.
         if source in defined and name not in defined[source] and name != "json":
             message = (
                 f"template {template['name']} uses {source}.parameters.{name}, which is not defined"
@@ -81,11 +83,14 @@ def _undefined_parameters(
             )
 
 
-def _step(step: Object, at: FieldPath, local: dict[str, Object], scope: Scope) -> Iterator[Finding]:
+def _step_mistakes(
+    step: Object, at: FieldPath, local: dict[str, Object], scope: Scope
+) -> Iterator[Finding]:
+    """Checks the template that a step or task calls, in its own definition (``local``) or in another."""
     arguments = definitions.parameters(step, "arguments")
     name = step.get("template")
     if name:
-        yield from _call(name, local, arguments, at / "template")
+        yield from _call_mistakes(name, local, arguments, at / "template")
     elif reference := step.get("templateRef"):
         kind, name, namespace = definitions.target(
             reference, at.obj["metadata"].get("namespace", "")
@@ -93,12 +98,17 @@ def _step(step: Object, at: FieldPath, local: dict[str, Object], scope: Scope) -
         other = scope.by_name(GROUP, kind, namespace).get(name)
         if other:
             templates = {template["name"]: template for template, _ in definitions.templates(other)}
-            yield from _call(reference["template"], templates, arguments, at / "templateRef")
+            yield from _call_mistakes(
+                reference["template"], templates, arguments, at / "templateRef"
+            )
 
 
-def _call(
+def _call_mistakes(
     name: str, templates: dict[str, Object], arguments: Object | None, at: FieldPath
 ) -> Iterator[Finding]:
+    """Checks that the template ``name`` exists and gets each input that it needs. ``arguments`` is
+    None if unknown.
+    """
     if "{{" in name:
         return
     if name not in templates:

@@ -34,9 +34,14 @@ _CHANGES = frozenset({"apply", "delete", "drain", "patch", "rollout", "scale"})
 
 
 def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the shell script of each template.
+
+    A workflow that changes workloads with kubectl must also verify the result, and have an exit
+    handler and a deadline.
+    """
     _, at = definitions.spec_of(obj)
     changes = False
-    empty_checks = list[tuple[str, FieldPath]]()
+    checks_that_only_print = list[tuple[str, FieldPath]]()
     for template, location in definitions.templates(obj):
         script = _script(template, location)
         if script is None:
@@ -49,9 +54,10 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
                 "sends-nothing", script.location, message, "send a request with curl --fail"
             )
         elif re.match(r"detect|verif|validat|check", template["name"]) and _only_prints(script):
-            empty_checks.append((template["name"], script.location))
+            checks_that_only_print.append((template["name"], script.location))
 
         calls = [call for call in script.runs("kubectl") if "version" not in call.argv]
+        # With credentials of its own, kubectl does not use the workflow's service account.
         if calls and not re.search(r"(?i)kubeconfig|--context|--token", str(template)):
             changes |= any(_CHANGES & {*call.argv} for call in calls)
             yield from _access_mistakes(script, template, scope)
@@ -59,7 +65,7 @@ def script_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     if not changes:
         return
 
-    for name, location in empty_checks:
+    for name, location in checks_that_only_print:
         message = (
             f"template {name} only prints text, so it succeeds whatever the state of the service is"
         )
@@ -112,6 +118,7 @@ def _script(template: Object, at: FieldPath) -> Script | None:
 
 
 def _only_prints(script: Script) -> bool:
+    """Returns whether a script runs nothing but ``echo`` and ``printf``, without a redirection."""
     shells = {command.shell for command in script.commands}
     commands = [
         command

@@ -15,6 +15,10 @@ INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 
 
 def _parameters(definition: Object, cluster: Cluster | None) -> set[str] | None:
+    """Returns the names of the parameters that a workflow accepts.
+
+    Returns None if they are in a template on the cluster, and there is no cluster to read.
+    """
     spec, _ = definitions.spec_of(definition)
     names = set(definitions.parameters(spec, "arguments"))
     for template, _ in definitions.templates(definition):
@@ -30,13 +34,16 @@ def _parameters(definition: Object, cluster: Cluster | None) -> set[str] | None:
     kind, name, namespace = definitions.target(
         reference, definition["metadata"].get("namespace", "")
     )
-    return names | (
-        _parameters(cluster.resource(API_VERSION, kind).get(name, namespace), None) or set()
-    )
+    referenced = cluster.resource(API_VERSION, kind).get(name, namespace)
+    return names | (_parameters(referenced, None) or set())
 
 
 def _new_run(definition: Object, values: Mapping[str, str]) -> Object:
-    """A template on the cluster is referred to, because the controller can be configured to allow nothing else."""
+    """Returns a Workflow that runs a definition with these parameter values.
+
+    A template on the cluster is referred to, because the controller can be configured to allow
+    nothing else.
+    """
     kind = definition["kind"]
     metadata = definition["metadata"]
     spec, _ = definitions.spec_of(definition)
@@ -68,6 +75,7 @@ def _new_run(definition: Object, values: Mapping[str, str]) -> Object:
 
 
 def _status(run: Object) -> WorkflowStatus:
+    """Returns whether a Workflow has succeeded, with up to three of the steps that have not."""
     status = run.get("status") or {}
     phase = status.get("phase")
     if not phase:

@@ -10,7 +10,10 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 
 
 def _assigns_pod_addresses(read: Reader) -> bool:
-    """With another IPAM plugin, a pool may exist and stay unused."""
+    """Returns whether pods get their addresses from Calico's pools.
+
+    With another IPAM plugin, a pool may exist and stay unused.
+    """
     plugins = (
         value_at(obj, "data.cni_network_config") or "" for obj in read("", "ConfigMap", CONFIG_MAP)
     )
@@ -19,6 +22,7 @@ def _assigns_pod_addresses(read: Reader) -> bool:
 
 
 def _ranges(read: Reader) -> Iterator[AddressRange]:
+    """Yields the range of each IPPool or, if there is none, of each pool in the operator's Installation."""
     objects = read(GROUPS[0], "IPPool") or read(GROUPS[1], "IPPool")
     pools = [(pool.get("spec") or {}, f"IPPool {name_of(pool)}") for pool in objects]
     if not pools:

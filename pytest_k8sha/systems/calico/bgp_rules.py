@@ -1,4 +1,8 @@
-"""The rules for BGPConfiguration and BGPPeer."""
+"""The rules for BGPConfiguration and BGPPeer.
+
+By default every node peers with every other ("the mesh"). With ``nodeToNodeMeshEnabled: false``,
+nodes learn routes only through BGPPeers, such as route reflectors.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +43,7 @@ OLD_ROLE = "node-role.kubernetes.io/master"
 
 @lint_rule(REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "BGPConfiguration") for group in GROUPS])
 def configuration_mistakes(configuration: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds the fields of a BGPConfiguration that Calico rejects, or that need a BGPPeer."""
     spec = configuration.get("spec") or {}
     at = FieldPath(configuration, ("spec",))
     yield from ignored_name(configuration)
@@ -107,6 +112,7 @@ def _needs_bgp(pool: Object) -> bool:
 
 @lint_rule(REJECTED, NO_ROUTES, kinds=[(group, "BGPPeer") for group in GROUPS])
 def peer_mistakes(peer: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a BGPPeer that Calico rejects, or that leads to no session."""
     spec = peer.get("spec") or {}
     at = FieldPath(peer, ("spec",))
     yield from selector_mistakes(spec, at, REJECTED)
@@ -164,7 +170,10 @@ def _node_selection_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Itera
 
 
 def _labels(node: Object) -> dict[str, str]:
-    """Labels that were set with calicoctl are in an annotation."""
+    """Returns the labels of a node as Calico sees them.
+
+    Labels that were set with calicoctl are in an annotation.
+    """
     return {
         **json.loads(annotations_of(node).get("projectcalico.org/labels", "{}")),
         **labels_of(node),
@@ -172,6 +181,7 @@ def _labels(node: Object) -> dict[str, str]:
 
 
 def _is_only_source(scope: Scope) -> bool:
+    """Returns whether the mesh is off and there is one BGPPeer, from which all routes then come."""
     meshes = (
         value_at(obj, "spec.nodeToNodeMeshEnabled") for obj in of_kind(scope, "BGPConfiguration")
     )

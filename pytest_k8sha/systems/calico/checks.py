@@ -79,6 +79,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
 
 
 def agent_status(pod: Object) -> Finding:
+    """Judges a node by whether its calico-node pod is ready."""
     name = f"pod {pod['metadata']['namespace']}/{name_of(pod)}"
     ready = is_ready(pod)
     observation = f"its agent, {name}, is {'ready' if ready else 'not ready'}"
@@ -90,6 +91,7 @@ def agent_status(pod: Object) -> Finding:
 
 
 def operator_status(status: Object) -> Finding:
+    """Judges a TigeraStatus, in which the operator reports the state of one component."""
     degraded = condition(status, "Degraded")
     available = condition(status, "Available")
     if degraded.get("status") == "True":
@@ -111,6 +113,7 @@ def operator_status(status: Object) -> Finding:
 
 
 def bgp_status(status: Object) -> Finding:
+    """Judges a CalicoNodeStatus: every BGP session of its node must be established."""
     bgp = value_at(status, "status.bgp")
     if "BGP" not in (value_at(status, "spec.classes") or ()):
         return Finding.skipped(status, "it does not ask for the class BGP")

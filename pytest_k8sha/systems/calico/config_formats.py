@@ -18,7 +18,7 @@ _VALUES = ConfigFormat(_is_values, invalid=REJECTED, name="the values of the cha
 
 @lint_rule(REJECTED, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, files=_VALUES)
 def _mistakes(at: FieldPath, scope: Scope) -> Iterable[Finding]:
-    # too slow to import for every ConfigMap.
+    # Imported here, because it is too slow to import whenever any ConfigMap is linted.
     from pytest_k8sha.systems.calico.pool_rules import value_mistakes
 
     return value_mistakes(at, scope)

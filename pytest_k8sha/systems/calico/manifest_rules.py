@@ -22,6 +22,7 @@ SERVICE_KEY = "typha_service_name"
 
 @lint_rule(REJECTED, NO_EFFECT, NEVER_READY, kinds=[("", "ConfigMap")])
 def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the CNI configuration in calico-config, and that the manifests serve the API that they use."""
     if name_of(config_map) != CONFIG_MAP:
         return
 
@@ -30,6 +31,7 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     text = data.get("cni_network_config", "{}")
     plugin = at / "cni_network_config"
     try:
+        # Placeholders such as __CNI_MTU__ and ${MTU} are replaced before the text is used.
         json.loads(re.sub(r"__[A-Z0-9_]+__|\$\{\w+\}", "0", text))
     except json.JSONDecodeError as error:
         message = f"it is not valid JSON: {error.msg}"
@@ -49,11 +51,10 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     has_api = any(
         name_of(obj).endswith(("v3.projectcalico.org", "ippools.projectcalico.org")) for obj in apis
     )
-    for kind in (
-        ()
-        if has_api or is_cluster(scope)
-        else ("BGPConfiguration", "BGPPeer", "FelixConfiguration", "IPPool")
-    ):
+    if has_api or is_cluster(scope):
+        return
+
+    for kind in ("BGPConfiguration", "BGPPeer", "FelixConfiguration", "IPPool"):
         for obj in scope.objects("projectcalico.org", kind):
             message = (
                 "these manifests install Calico without an API for "
@@ -67,6 +68,7 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(NO_EFFECT, NEVER_READY, network_addons.NOT_REDUNDANT, kinds=[("apps", "Deployment")])
 def typha_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks Typha's replicas and probes, and that the agents can find it through its Service."""
     typha = container_of(deployment, scope, TYPHA)
     if not typha:
         return

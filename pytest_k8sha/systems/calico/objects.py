@@ -13,6 +13,7 @@ DERIVED_LABELS = ("projectcalico.org/", "pcns.", "pcsa.")
 
 
 def of_kind(scope: Scope, kind: str) -> list[Object]:
+    """Returns the objects of a kind from the CRDs or, if there are none, from Calico's API server."""
     return scope.objects(GROUPS[0], kind) or scope.objects(GROUPS[1], kind)
 
 
@@ -25,6 +26,7 @@ def matches(selector: str, candidates: Iterable[Mapping[str, str]]) -> int | Non
 
     def may_match(labels: Mapping[str, str]) -> bool:
         def resolve(atom: Atom) -> bool | None:
+            # A label that Calico adds is not among these labels, so it may match.
             if not isinstance(atom, Comparison) or atom.variable.key.startswith(DERIVED_LABELS):
                 return None
             return atom.holds(labels.get(atom.variable.key))

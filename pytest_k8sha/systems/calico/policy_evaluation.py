@@ -1,4 +1,11 @@
-"""Evaluates the policies of Calico between pods: tiers in order, and the policies of each tier in order."""
+"""Evaluates the policies of Calico between pods: tiers in order, and the policies of each tier in order.
+
+In a tier, the first rule that matches decides: Allow, Deny, or Pass to the next tier. If a policy
+of the tier selects the pod and no rule matches, the tier denies, unless its default action is Pass.
+The NetworkPolicies of Kubernetes are in the tier ``default``, with the order 1000.
+
+Each rule becomes a `Step`. What cannot be determined, such as an unknown field, is `Unknown`.
+"""
 
 from __future__ import annotations
 
@@ -53,12 +60,15 @@ if TYPE_CHECKING:
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")
+"""The name prefixes under which Calico's API server lists the policies of Kubernetes."""
 NAMESPACE, ACCOUNT, NAME = (
     f"projectcalico.org/{key}" for key in ("namespace", "serviceaccount", "name")
 )
+# A pod inherits the labels of its namespace and of its service account, with these prefixes.
 OF_NAMESPACE = "pcns."
 OF_ACCOUNT = "pcsa."
 KUBERNETES_ORDER = 1000
+# The position of a tier is (order, name).
 ADMIN_TIER = (1e3, "kube-admin")
 DEFAULT_TIER = (1e6, "default")
 BASELINE_TIER = (1e7, "kube-baseline")
@@ -141,12 +151,20 @@ def _has_undecodable_port(policy: Object) -> bool:
 
 
 def is_native(obj: Object) -> bool:
-    """Calico's API server also lists the policies of Kubernetes, with a name prefix. The CRDs accept any name."""
+    """Returns whether a policy is one of Calico's own.
+
+    Calico's API server also lists the policies of Kubernetes, with a name prefix. The CRDs accept
+    any name.
+    """
     return obj["apiVersion"].startswith(GROUPS[0]) or not name_of(obj).startswith(MIRRORED)
 
 
 def _objects(view: ClusterView, kind: str) -> list[Object]:
-    """Calico's API server shows the objects of the CRDs again, and may remove the tier from their names."""
+    """Returns the objects of a kind from both API groups, each once.
+
+    Calico's API server shows the objects of the CRDs again, and may remove the tier from their
+    names.
+    """
     stored = view.objects(GROUPS[0], kind)
     try:
         served = view.objects(GROUPS[1], kind)
@@ -172,11 +190,14 @@ def _tier_of(obj: Object) -> str:
 
 
 def _order(obj: Object) -> float:
+    """Returns the order of a policy or a tier. One without an order comes last."""
     order = (obj.get("spec") or {}).get("order")
     return inf if order is None else float(order)
 
 
 class Calico(NetworkPlugin):
+    """The policies of Calico in a cluster, compiled into steps."""
+
     name = "Calico"
 
     def __init__(
@@ -214,6 +235,7 @@ class Calico(NetworkPlugin):
     def steps(
         self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies
     ) -> Mapping[str, Steps]:
+        """Returns the steps for a namespace, twice if they depend on how a release sorts policies of equal order."""
         policies = [
             ranked
             for scope in ("", namespace)
@@ -280,7 +302,7 @@ class Calico(NetworkPlugin):
             doubt = Unknown(
                 f"the order of Calico's policies and the admin policies in the tier {name}"
             )
-            steps = list(_opaque(name, all_of([isolates, doubt])).steps)
+            steps = list(_undecidable_policy(name, all_of([isolates, doubt])).steps)
         elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
             # The end of a tier denies a pod that one of its policies selects.
             steps.append(Step(isolates, "deny"))
@@ -288,6 +310,7 @@ class Calico(NetworkPlugin):
         return position, tuple(tier(steps))
 
     def _compile(self, obj: Object, direction: Direction) -> CompiledPolicy:
+        """Converts the rules of one direction into steps. An invalid policy has an unknown effect."""
         name = policy_name(obj)
         namespace = obj["metadata"].get("namespace", "")
         spec = obj.get("spec") or {}
@@ -305,7 +328,7 @@ class Calico(NetworkPlugin):
             ]
             selects = all_of(
                 [
-                    assign(all_of(selectors), partial(_of_pod, subject)),
+                    assign(all_of(selectors), partial(_resolve_for_pod, subject)),
                     _applies(spec, direction, name),
                 ]
             )
@@ -316,7 +339,7 @@ class Calico(NetworkPlugin):
 
             doubts = unknown_fields(spec, SPEC_FIELDS, name)
             if doubts:
-                return _opaque(name, all_of([selects, doubts[0]]))
+                return _undecidable_policy(name, all_of([selects, doubts[0]]))
 
             for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
                 _validate(rule)
@@ -334,14 +357,17 @@ class Calico(NetworkPlugin):
                         Step(all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow)
                     )
         except MALFORMED as error:
-            return _opaque(
+            return _undecidable_policy(
                 name, all_of([selects, Unknown(f"{name}, which is not valid ({error})")])
             )
 
         return CompiledPolicy(name, selects, tuple(steps))
 
     def _rule(self, rule: Object, name: str, namespace: str) -> Condition:
-        """A rule with an HTTP match allows the connection, because some requests pass."""
+        """Returns the connections that a rule of the policy ``name`` matches.
+
+        A rule with an HTTP match allows the connection, because some requests pass.
+        """
         parts: list[Condition] = [*unknown_fields(rule, RULE_FIELDS, name)]
         for field, sign in _with_negation("protocol", "notProtocol"):
             if rule.get(field) is not None:
@@ -358,6 +384,7 @@ class Calico(NetworkPlugin):
         )
 
     def _entity(self, entity: Object, end: End, name: str, namespace: str) -> Condition:
+        """Returns the condition of a rule's ``source`` or ``destination``."""
         parts: list[Condition] = [*unknown_fields(entity, ENTITY_FIELDS, name)]
         excluded = parse(entity["notSelector"]) if entity.get("notSelector") else False
         selector = _entity_selector(entity, namespace)
@@ -370,7 +397,7 @@ class Calico(NetworkPlugin):
             if entity.get(field):
                 parts.append(sign(within(end, entity[field])))
 
-        # The rule is only for their IP versions.
+        # A rule with notNets applies only to the IP versions of those networks.
         versions = {":" in net for net in entity.get("notNets") or ()}
         if versions:
             parts.append(
@@ -398,15 +425,18 @@ class Calico(NetworkPlugin):
         return all_of(parts)
 
     def _members(self, selector: Condition, end: End) -> Condition:
-        """A selector of a rule matches pods, and the addresses of network sets."""
+        """Returns when one end of a connection matches a selector.
+
+        A selector of a rule matches pods, and the addresses of network sets.
+        """
         sets = [
             nets
             for labels, nets in self._sets
-            if assign(selector, partial(_of_set, labels)) is True
+            if assign(selector, partial(_resolve_for_set, labels)) is True
         ]
         return any_of(
             [
-                assign(selector, partial(_of_pod, end)),
+                assign(selector, partial(_resolve_for_pod, end)),
                 within(end, [net for nets in sets for net in nets]),
             ]
         )
@@ -434,11 +464,14 @@ def invalid_values(rule: Object) -> Iterator[tuple[str, object]]:
     """Yields the fields and values of the protocols and ports that the CRD accepts, and the agent does not."""
     for field in ("protocol", "notProtocol"):
         text = str(rule.get(field, "TCP")).upper()
-        if not (
-            0 < int(text) < 256 if text.isdecimal() else text in map(str.upper, PROTOCOL_NAMES)
-        ):
+        if text.isdecimal():
+            is_valid = 0 < int(text) < 256
+        else:
+            is_valid = text in map(str.upper, PROTOCOL_NAMES)
+
+        if not is_valid:
             yield field, rule[field]
-    yield from ((field, port) for field, port in _ports_of(rule) if not _is_valid(port))
+    yield from ((field, port) for field, port in _ports_of(rule) if not _is_valid_port(port))
 
 
 def _ports_of(rule: Object) -> list[tuple[str, object]]:
@@ -452,29 +485,39 @@ def _ports_of(rule: Object) -> list[tuple[str, object]]:
 
 
 def _can_decode(port: object) -> bool:
+    """Returns whether Calico can parse a port: a number, a range such as ``80:90``, or a name."""
     numbers = re.fullmatch(r"([0-9]+)(?::([0-9]+))?", str(port))
     if numbers:
         return int(numbers[1]) <= int(numbers[2] or numbers[1]) < 2**16
     return bool(re.fullmatch(r"[A-Za-z0-9_.-]{1,128}", str(port)))
 
 
-def _is_valid(port: object) -> bool:
-    """A number is at least 1, and a name follows the rules of Kubernetes, so ``80-90`` is neither."""
+def _is_valid_port(port: object) -> bool:
+    """Returns whether the agent accepts a port.
+
+    A number is at least 1, and a name follows the rules of Kubernetes, so ``80-90`` is neither.
+    """
     number = r"0*[1-9][0-9]*(:[0-9]+)?"
     name = r"(?=.*[a-z])(?!.{16})[a-z0-9]+(-[a-z0-9]+)*"
     return _can_decode(port) and bool(re.fullmatch(f"{number}|{name}", str(port)))
 
 
 def _with_negation(field: str, negated: str) -> list[tuple[str, Callable[[Condition], Condition]]]:
+    """Pairs a field such as ``nets`` and its opposite ``notNets`` with the function that gives each its sign."""
     return [(field, lambda condition: condition), (negated, negate)]
 
 
-def _opaque(name: str, doubt: Condition) -> CompiledPolicy:
+def _undecidable_policy(name: str, doubt: Condition) -> CompiledPolicy:
+    """Returns a policy that may allow or deny any connection for which ``doubt`` may hold."""
     return CompiledPolicy(name, doubt, (Step(doubt, "allow"), Step(doubt, "deny")))
 
 
 def _applies(spec: Object, direction: Direction, name: str) -> Condition:
-    """Calico's API derives missing types from the rules. Written directly to the CRD, a policy applies both ways."""
+    """Returns whether a policy applies to a direction.
+
+    Calico's API derives missing types from the rules. Written directly to the CRD, a policy applies
+    both ways.
+    """
     if spec.get("types"):
         return direction in spec["types"]
     by_rules = bool(spec.get(direction.lower())) or (
@@ -486,7 +529,11 @@ def _applies(spec: Object, direction: Direction, name: str) -> Condition:
 
 
 def _entity_selector(entity: Object, namespace: str) -> Condition | None:
-    """In a namespaced policy, any selector limits the rule to the policy's namespace, unless it selects namespaces."""
+    """Combines the selectors of a rule's source or destination; None if it has none.
+
+    In a namespaced policy, any selector limits the rule to the policy's namespace, unless it
+    selects namespaces.
+    """
     accounts = entity.get("serviceAccounts") or {}
     parts: list[Condition] = [parse(entity["selector"])] if entity.get("selector") else []
     if accounts.get("selector"):
@@ -506,6 +553,8 @@ def _entity_selector(entity: Object, namespace: str) -> Condition | None:
 
 
 def _prefixed(selector: Condition, prefix: str) -> Condition:
+    """Adds a prefix to each label of a selector: ``team`` of a namespace is ``pcns.team`` on its pods."""
+
     def resolve(atom: Atom) -> Condition | None:
         if isinstance(atom, Comparison) and atom.variable.attribute == "label":
             return Comparison(has(prefix + atom.variable.key).variable, atom.operator, atom.values)
@@ -514,7 +563,7 @@ def _prefixed(selector: Condition, prefix: str) -> Condition:
     return assign(selector, resolve)
 
 
-def _of_pod(end: End, atom: Atom) -> Condition | None:
+def _resolve_for_pod(end: End, atom: Atom) -> Condition | None:
     """Maps a label of a workload endpoint to the property of the pod that it comes from."""
     if not isinstance(atom, Comparison):
         return None
@@ -536,13 +585,14 @@ def _of_pod(end: End, atom: Atom) -> Condition | None:
     return Comparison(variable, atom.operator, atom.values)
 
 
-def _of_set(labels: Mapping[str, str], atom: Atom) -> Condition | None:
+def _resolve_for_set(labels: Mapping[str, str], atom: Atom) -> Condition | None:
     if not isinstance(atom, Comparison):
         return None
     return atom.holds(labels.get(atom.variable.key))
 
 
 def _labels_of_set(obj: Object, namespaces: Mapping[str, Mapping[str, str]]) -> Mapping[str, str]:
+    """Returns the labels of a network set. Like a pod, it inherits those of its namespace."""
     namespace = obj["metadata"].get("namespace")
     if not namespace:
         return labels_of(obj)

@@ -55,6 +55,7 @@ GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelecto
     INVALID_POLICY, UNUSED_POLICY, kinds=[(group, kind) for group in GROUPS for kind in KINDS]
 )
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds what Calico rejects or ignores in a policy, and a selector that selects no pod."""
     spec = policy.get("spec") or {}
     at = FieldPath(policy, ("spec",))
     is_global = policy["kind"] == KINDS[1]
@@ -138,6 +139,7 @@ def _directions(spec: Object) -> list[str]:
 
 
 def _selects_system(policy: Object) -> bool:
+    """Returns whether a policy is global and selects every pod, which includes those of kube-system."""
     selectors = (
         value_at(policy, f"spec.{key}")
         for key in ("selector", "namespaceSelector", "serviceAccountSelector")
@@ -209,6 +211,7 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
 
         for cidr in (*(end.get("nets") or ()), *(end.get("notNets") or ())):
             try:
+                # A variable that is not substituted yet counts as valid.
                 ip_network("::/0" if "$" in cidr else cidr, strict=False)
             except ValueError:
                 yield invalid(

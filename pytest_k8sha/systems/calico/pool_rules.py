@@ -41,10 +41,12 @@ FAILSAFE_PORTS = {179: "BGP", 5473: "Typha"}
 
 
 def uses(pool: Object, mode: str) -> bool:
+    """Returns whether a pool turns on an encapsulation. ``mode`` is ``ipipMode`` or ``vxlanMode``."""
     return value_at(pool, f"spec.{mode}") in MODES[1:]
 
 
 def overlap(first: object, second: object) -> bool:
+    """Returns whether two CIDRs have an address in common; false if one is invalid."""
     try:
         networks = [ip_network(str(cidr), strict=False) for cidr in (first, second)]
     except ValueError:
@@ -114,8 +116,10 @@ def _as_yaml(value: object) -> str:
 
 @lint_rule(BAD_POOL, kinds=[(group, "IPPool") for group in GROUPS])
 def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the fields of an IPPool, and that it overlaps neither another pool nor the Services."""
     spec = pool.get("spec") or {}
     at = FieldPath(pool, ("spec",))
+    # Two pools that overlap are reported once, at the one whose name sorts last.
     earlier = (other for other in of_kind(scope, "IPPool") if name_of(other) < name_of(pool))
     occupied = {
         f"the range of IPPool {name_of(other)}": value_at(other, "spec.cidr") for other in earlier
@@ -142,6 +146,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
     kinds=[(OPERATOR_GROUP, "Installation")],
 )
 def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
+    """Checks the name, the pools and the replicas of the operator's Installation."""
     if name_of(installation) not in {"default", "overlay", "tigera-secure"}:
         name = FieldPath(installation, ("metadata", "name"))
         message = "the operator reads only the Installation default"
@@ -150,7 +155,7 @@ def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
 
 
 def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
-    """``at`` is the location of the values of the operator's chart."""
+    """Checks the Installation in the values of the operator's chart, which are at ``at``."""
     return _installation_spec(at / "installation")
 
 
@@ -164,9 +169,8 @@ def _installation_spec(at: FieldPath) -> Iterator[Finding]:
     network = spec.get("calicoNetwork") or {}
     pools = network.get("ipPools") or ()
     routes_by_felix = network.get("clusterRoutingMode") == "Felix"
-    is_calico = (
-        value_at(spec, "cni.type") or spec.get("kubernetesProvider") or "Calico"
-    ) == "Calico"
+    plugin = value_at(spec, "cni.type") or spec.get("kubernetesProvider") or "Calico"
+    is_calico = plugin == "Calico"
     needs_bgp = (
         is_calico and value_at(spec, "cni.ipam.type") in {None, "Calico"} and not routes_by_felix
     )
@@ -204,6 +208,7 @@ def _tunnelled_pool(scope: Scope, mode: str) -> Object | None:
 
 
 def ignored_name(obj: Object) -> Iterator[Finding]:
+    """Finds a FelixConfiguration or BGPConfiguration that Calico does not read because of its name."""
     if (
         name_of(obj) != "default"
         and not name_of(obj).startswith("node.")
@@ -219,6 +224,7 @@ def ignored_name(obj: Object) -> Iterator[Finding]:
     REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "FelixConfiguration") for group in GROUPS]
 )
 def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a disabled tunnel that a pool needs, unknown fields, and missing failsafe ports."""
     spec = felix.get("spec") or {}
     at = FieldPath(felix, ("spec",))
     yield from ignored_name(felix)

@@ -42,16 +42,20 @@ def parse(
 
 
 def has(key: str) -> Comparison:
+    """Returns the condition ``has(key)``: the source has this label."""
     return Comparison(Variable("source", "label", key), "exists")
 
 
 class _Parser:
+    """A recursive descent parser. ``!`` binds more tightly than ``&&``, and ``&&`` more than ``||``."""
+
     def __init__(self, text: str, everything: Condition, outside_namespaces: Condition) -> None:
         self._text = text
         self._position = 0
         self._functions = {"all": everything, "global": outside_namespaces}
 
     def take(self, pattern: str) -> re.Match[str] | None:
+        """Consumes blanks and the pattern if they come next; otherwise returns None and consumes nothing."""
         match = re.compile(f"[ \t]*(?:{pattern})").match(self._text, self._position)
         self._position = match.end() if match else self._position
         return match
@@ -65,13 +69,14 @@ class _Parser:
         )
 
     def alternatives(self, depth: int) -> Condition:
+        """Parses an expression such as ``a && b || c``, inside ``depth`` parentheses."""
         if depth > MAX_DEPTH:
             raise ValueError(f"the selector has more than {MAX_DEPTH} levels of parentheses")
-        return any_of(
-            self._separated(
-                r"\|\|", lambda: all_of(self._separated("&&", lambda: self._operand(depth)))
-            )
-        )
+
+        def conjunction() -> Condition:
+            return all_of(self._separated("&&", lambda: self._operand(depth)))
+
+        return any_of(self._separated(r"\|\|", conjunction))
 
     def _separated(self, separator: str, item: Callable[[], Condition]) -> list[Condition]:
         items = [item()]
@@ -93,17 +98,18 @@ class _Parser:
         elif match := self.take(rf"has\([ \t]*({KEY})[ \t]*\)"):
             condition = has(match[1])
         else:
-            condition = self._comparison(has(self.expect(f"({KEY})", "a label")[1]).variable)
+            key = self.expect(f"({KEY})", "a label")[1]
+            condition = self._comparison(has(key).variable)
 
         return negate(condition) if negated else condition
 
     def _comparison(self, variable: Variable) -> Condition:
+        """Parses what follows a label, such as ``== 'a'`` or ``not in {'a', 'b'}``."""
         string = r"""('[^']*'|"[^"]*")"""
         for pattern, (operator, negated) in OPERATORS.items():
             if self.take(pattern):
-                return Comparison(
-                    variable, operator, (self.expect(string, "a quoted value")[1][1:-1],), negated
-                )
+                quoted = self.expect(string, "a quoted value")[1]
+                return Comparison(variable, operator, (quoted[1:-1],), negated)
 
         negated = bool(self.expect(f"(not[ \t]*)?in{WORD_END}", "an operator such as == or in")[1])
         self.expect(r"\{", "a set such as {'a', 'b'}")

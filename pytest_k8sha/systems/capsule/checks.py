@@ -23,6 +23,7 @@ from pytest_k8sha.systems.capsule import API_VERSION
 from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
+# A group without nested ones, such as "(?:a|b)?". It captures "a|b" and the quantifier.
 _INNERMOST_GROUP = re.compile(r"\((?:\?\w*:?)?([^()]*)\)([?*+]?)")
 _MAX_ALTERNATIVES = 256
 
@@ -109,11 +110,17 @@ def _alternatives(pattern: str) -> Iterator[str]:
 
 def _is_anchored(pattern: str) -> bool:
     """Whether a tenant can extend neither end of the name. A pattern for all hosts is not meant as a limit."""
-    return pattern.strip("^$()") in {".*", ".+"} or all(
-        text.endswith(("$", r"\z"))
-        and not re.search(r"^(\^?\.[*+])?\w|(?<!\\)\.[*+](\$|\\z)$", text)
-        for text in islice(_alternatives(re.sub(r"\[[^]]+\]", r"\\w", pattern)), _MAX_ALTERNATIVES)
-    )
+    if pattern.strip("^$()") in {".*", ".+"}:
+        return True
+
+    without_classes = re.sub(r"\[[^]]+\]", r"\\w", pattern)
+    for alternative in islice(_alternatives(without_classes), _MAX_ALTERNATIVES):
+        if not alternative.endswith(("$", r"\z")):
+            return False
+        # The start is open in "example\.com$" and "^.*example\.com$", and the end in "^host.*$".
+        if re.search(r"^(\^?\.[*+])?\w|(?<!\\)\.[*+](\$|\\z)$", alternative):
+            return False
+    return True
 
 
 def _covers_tenant(entry: Object, name: str, forbidden: Object) -> bool:
@@ -161,6 +168,7 @@ def _enforced_labels(spec: Object, name: str, forbidden: Object) -> list[str]:
 
 
 def _may_match(pattern: str) -> bool:
+    """Returns whether a pattern for labels may match the Pod Security label `ENFORCE`."""
     try:
         return bool(re.search(pattern, ENFORCE))
     except re.error:  # Go may accept it
@@ -168,6 +176,7 @@ def _may_match(pattern: str) -> bool:
 
 
 def _not_ready(obj: Object) -> Iterator[Problem]:
+    """Finds why Capsule has not applied an object. Raises `NotEvaluated` if its status cannot tell."""
     if is_being_deleted(obj):
         raise NotEvaluated("it is being deleted")
 

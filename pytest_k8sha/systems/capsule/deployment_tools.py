@@ -10,7 +10,11 @@ from pytest_k8sha.systems.capsule import CREATED_BY, TENANT_LABELS
 
 
 def _source(obj: Mapping[str, Any]) -> str:
-    """The quotas, policies and bindings of a Tenant name it as their controller, and need no entry here."""
+    """Names the object of Capsule that manages this one; empty if there is none.
+
+    The quotas, policies and bindings of a Tenant name it as their controller, and need no entry
+    here.
+    """
     labels = labels_of(obj)
     if CREATED_BY in labels:
         is_copy = labels[CREATED_BY] == "replications"

@@ -10,6 +10,7 @@ from pytest_k8sha.systems.capsule import GROUP
 
 @lint_rule(limits.NOT_ENFORCED, peers.PEERS, WIDE_ROLE, HIERARCHY, kinds=[(GROUP, "Tenant")])
 def _tenant(tenant: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the owners of a Tenant, and applies the usual rules to the quotas, limits and policies in it."""
     spec = tenant.get("spec") or {}
     at = FieldPath(tenant, ("spec",))
     for index, owner in enumerate(spec.get("owners") or []):

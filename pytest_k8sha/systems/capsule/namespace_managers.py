@@ -22,6 +22,7 @@ NAMESPACE_WEBHOOK_PATH = "/namespaces/validating"
 
 
 def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owner]]:
+    """Yields the name and the Tenant of each namespace that has one, by an owner reference or else by a label."""
     for meta in namespaces:
         labels = meta.get("labels") or {}
         references = (
@@ -38,6 +39,10 @@ def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owne
 
 
 def _confining_webhook(cluster: Cluster, reason: str) -> str:
+    """Returns the name of the webhook that confines a permission on namespaces; empty if there is none.
+
+    ``reason`` is that of an access review. It must name a ClusterRoleBinding of Capsule.
+    """
     namespace, name, _ = grants.granted_by(reason) or ("", "", "")
     if namespace or not name:
         return ""

@@ -33,7 +33,10 @@ GENERATED = (
 
 
 class CapsuleModel(OperatedModel):
-    """The persona ``admin`` must be an owner of the Tenant, and a user of Capsule."""
+    """Creates a Tenant, and lets its owner create the namespaces.
+
+    The persona ``admin`` must be an owner of the Tenant, and a user of Capsule.
+    """
 
     name = "capsule"
     operator = "Capsule"
@@ -88,7 +91,9 @@ class CapsuleModel(OperatedModel):
             ) from error
 
     def _pending(self, tenant: Tenant, namespaces: Sequence[str]) -> str:
+        """Returns what is still missing until the Tenant and these namespaces are ready; empty if nothing is."""
         obj = self._read(tenant)
+        # Some versions of Capsule report only status.state.
         ready = condition(obj, "Ready") or {
             "status": str(value_at(obj, "status.state") == "Active")
         }
@@ -107,7 +112,11 @@ class CapsuleModel(OperatedModel):
         return f"Capsule has not bound the owners in {', '.join(missing)}"
 
     def _missing_quotas(self, tenant: Tenant) -> str:
-        """Another controller of Capsule creates the ResourceQuotas of a rule, after the Tenant is ready."""
+        """Says which namespaces still lack a quota of the Tenant's rules; empty if none does.
+
+        Another controller of Capsule creates the ResourceQuotas of a rule, after the Tenant is
+        ready.
+        """
         quotas = tenant.cluster.resource("v1", "ResourceQuota")
         expected = len(_rule_quotas(self._read(tenant)))
         missing = [

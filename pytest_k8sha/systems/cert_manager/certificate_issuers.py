@@ -24,6 +24,7 @@ class CertManager:
         return str(resource["spec"]["secretName"])
 
     def has_issued(self, resource: Object, certificate: Certificate, host: str) -> bool:
+        """Returns whether a served certificate is the latest one of this Certificate, and is for the host."""
         names = tuple(
             name for name in resource["spec"].get("dnsNames") or [] if name in certificate.names
         )
@@ -34,6 +35,7 @@ class CertManager:
         )
 
     def renews_in_time(self, resource: Object, certificate: Certificate, now: datetime) -> bool:
+        """Returns whether the certificate is the latest one, is still valid, and its renewal is not overdue."""
         due = value_at(resource, "status.renewalTime")
         if not (
             due and _is_latest(resource, certificate) and lasting(certificate, now, timedelta(0))[0]
@@ -42,6 +44,7 @@ class CertManager:
         return now < datetime.fromisoformat(due) + ISSUING
 
     def problem(self, resource: Object, now: datetime) -> IssuerProblem | None:
+        """Returns why a Certificate is not ready; None if it is."""
         ready = condition(resource, "Ready")
         if ready.get("status") == "True":
             return None

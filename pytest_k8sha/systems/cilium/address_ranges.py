@@ -8,20 +8,24 @@ from pytest_k8sha.systems.cilium.cluster_mesh import member_of
 from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 
 
+def _cluster_pool(data: dict[str, str]) -> Iterator[AddressRange]:
+    """Yields the pod ranges in cilium-config. They are unused in another IPAM mode, or behind another CNI plugin."""
+    if data.get("ipam", "cluster-pool") != "cluster-pool":
+        return
+    if data.get("cni-chaining-mode", "none") != "none":
+        return
+
+    for family, default in (("ipv4", "true"), ("ipv6", "false")):
+        cidrs = data.get(f"cluster-pool-{family}-cidr", "").replace(",", " ").split()
+        if data.get(f"enable-{family}", default) == "true":
+            for cidr in cidrs:
+                yield AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}")
+
+
 def _ranges(read: Reader) -> Iterator[AddressRange]:
     if read("cilium.io", "CiliumNode"):
         for config_map in read("", "ConfigMap", CONFIG_MAP):
-            data = config_map.get("data") or {}
-            if (
-                data.get("ipam", "cluster-pool") == "cluster-pool"
-                and data.get("cni-chaining-mode", "none") == "none"
-            ):
-                for family, default in (("ipv4", "true"), ("ipv6", "false")):
-                    cidrs = data.get(f"cluster-pool-{family}-cidr", "").replace(",", " ").split()
-                    if data.get(f"enable-{family}", default) == "true":
-                        yield from (
-                            AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}") for cidr in cidrs
-                        )
+            yield from _cluster_pool(config_map.get("data") or {})
 
     for pool in read("cilium.io", "CiliumPodIPPool"):
         for cidr in (

@@ -199,6 +199,7 @@ def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Jud
             declared.update(network.clusters)
 
     services = {}
+    # A Service that no cluster shares fails only if every peer of this cluster could be read.
     unseen = set(local.peers)
     is_complete = not fleet.broken
     for name in sorted(fleet.keys() - {cluster.name}):

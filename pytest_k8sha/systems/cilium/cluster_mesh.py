@@ -43,6 +43,9 @@ PEER_DOMAIN = ".mesh.cilium.io"
 
 
 def annotation(service: Object, key: str) -> str:
+    """Returns an annotation of a Service in lower case, under its current or its older name; empty
+    if it is not set.
+    """
     annotations = annotations_of(service)
     return annotations.get(key, annotations.get(ALIASES[key], "")).lower()
 
@@ -57,6 +60,7 @@ def is_global(service: Object) -> bool:
 
 @lint_rule(NOT_SHARED, kinds=[("", "Service")])
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds the mesh annotations of a Service that are invalid or have no effect."""
     if not is_annotated(service):
         return
 
@@ -104,6 +108,7 @@ class Member:
     name: str
     id: str
     limit: str
+    """Its ``max-connected-clusters``, which must be the same in all clusters of a mesh."""
     peers: frozenset[str]
 
 
@@ -122,7 +127,11 @@ def local_namespaces(read: Reader) -> set[str]:
 
 
 def api_servers(read: Reader) -> Iterator[Finding]:
-    """The other clusters keep the last addresses that they have read, so requests fail only after pods change."""
+    """Finds a clustermesh-apiserver without a ready replica.
+
+    The other clusters keep the last addresses that they have read, so requests fail only after pods
+    change.
+    """
     for server in read("apps", "Deployment", "clustermesh-apiserver"):
         if not value_at(server, "status.readyReplicas"):
             observation = "it has no ready replica, so the other clusters do not learn of new or deleted pods here"
@@ -152,7 +161,10 @@ def member_of(read: Reader) -> Member | None:
 
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
-    """``cluster`` is the name of ``other`` in the run."""
+    """Checks that two clusters can connect: they need different IDs and names, and the same limit.
+
+    ``cluster`` is the name of ``other`` in the run.
+    """
     name = f"identity, compared with cluster {cluster}"
     ref = ObjectRef.for_name(cluster, "Cluster")
     remedy = "rebuild one cluster, or change it and restart all its pods"

@@ -36,6 +36,7 @@ def connected_nodes(result: Executed) -> set[str]:
 
 
 def _peers(cluster: Cluster, relay: Object) -> dict[str, bool]:
+    """Returns, for each node with a ready agent, whether the relay is connected to it."""
     namespace = relay["metadata"]["namespace"]
     pods = cluster.resource("v1", "Pod").list(namespace, labels=AGENTS)
     agents = {pod["spec"]["nodeName"]: name_of(pod) for pod in pods if is_serving(pod)}

@@ -59,6 +59,7 @@ PRESETS = (
     "extraConfig",
 )
 """Values that change the defaults of others."""
+# A top-level key by which a file is recognized as the values of this chart.
 _OWN_KEY = re.compile(
     r"^(kubeProxyReplacement|autoDirectNodeRoutes|ipv4NativeRoutingCIDR|clustermesh|hubble):",
     re.MULTILINE,

@@ -19,6 +19,7 @@ def _key(obj: Object) -> str:
 
 
 def _is_settled(obj: Object, now: datetime) -> bool:
+    """Returns whether an object is old enough to have started."""
     return now - datetime.fromisoformat(obj["metadata"]["creationTimestamp"]) > GRACE
 
 
@@ -27,6 +28,7 @@ def is_agent(pod: Object) -> bool:
 
 
 def _needs_envoy_pods(scope: Scope) -> bool:
+    """Returns whether a policy has HTTP rules, and Envoy runs in its own DaemonSet instead of the agent."""
     configured = (
         settings.settings_in(config_map, scope) for config_map in settings.config_maps(scope)
     )

@@ -1,4 +1,11 @@
-"""Evaluates the policies of Cilium between pods."""
+"""Evaluates the policies of Cilium between pods.
+
+Cilium's policies have no order: a deny rule wins over every allow rule, and a pod that a policy
+selects accepts only what some rule allows. Selectors see the labels of a pod's identity, which
+leaves out some of the pod's labels and adds its namespace, service account and cluster.
+
+Each spec becomes a `CompiledPolicy`. What cannot be determined is `Unknown`.
+"""
 
 from __future__ import annotations
 
@@ -104,6 +111,8 @@ def _read_settings(view: ClusterView) -> dict[str, str] | None:
 
 
 class Cilium(NetworkPlugin):
+    """The policies of Cilium in a cluster, compiled into steps under the settings in cilium-config."""
+
     name = "Cilium"
 
     def __init__(
@@ -167,7 +176,11 @@ class Cilium(NetworkPlugin):
         return {self.name: steps}
 
     def _compile(self, obj: Object, direction: Direction) -> list[CompiledPolicy]:
-        """The agent rejects an invalid policy as a whole, and may go on enforcing an earlier version of it."""
+        """Returns a compiled policy for each spec of an object that selects pods.
+
+        The agent rejects an invalid policy as a whole, and may go on enforcing an earlier version
+        of it.
+        """
         name = policy_name(obj)
         namespace = obj["metadata"].get("namespace", "")
         try:
@@ -265,6 +278,7 @@ class Cilium(NetworkPlugin):
     def _peer(
         self, kind: str, entry: Object | str, name: str, namespace: str, end: End
     ) -> Condition:
+        """Returns the pods that one entry of a rule's peers matches. ``kind`` is one of `PEERS`."""
         if isinstance(entry, str):
             if kind == "CIDR":
                 return all_of([within(end, [entry]), self._cidrs_match_pods])
@@ -275,6 +289,7 @@ class Cilium(NetworkPlugin):
         if kind == "Endpoints":
             selector = Selector.model_validate(entry)
             keys = [key.removeprefix("k8s:").removeprefix("any:") for key in selector.keys]
+            # In a namespaced policy, a selector that names no namespace stays in the policy's own.
             is_scoped = any(
                 key == NAMESPACE or key.startswith((NAMESPACE_LABELS, "reserved:")) for key in keys
             )
@@ -300,11 +315,9 @@ class Cilium(NetworkPlugin):
                 [within(end, [entry["cidr"]], entry.get("except") or ()), self._cidrs_match_pods]
             )
 
-        return (
-            kind != "Nodes"
-            and self._cidrs_match_pods
-            and Unknown(f"the addresses that {name} refers to")
-        )
+        if kind == "Nodes" or not self._cidrs_match_pods:
+            return False
+        return Unknown(f"the addresses that {name} refers to")
 
     def _label(self, atom: Atom) -> Condition | None:
         """Maps a label of a Cilium identity to the property of the pod that it comes from."""
@@ -331,6 +344,7 @@ class Cilium(NetworkPlugin):
         return Comparison(variable, atom.operator, atom.values)
 
     def _hide_ignored(self, atom: Atom) -> Condition | None:
+        """Resolves a label in a NetworkPolicy of Kubernetes, which also sees only the labels of the identity."""
         if isinstance(atom, Comparison) and atom.variable.attribute == "label":
             return self._label(atom)
         return None
@@ -382,6 +396,7 @@ def _has_layer_7_rules(spec: Object) -> bool:
 
 
 def _ingress_rule(policy: str, rules: Sequence[Object], number: int) -> AllowRule:
+    """Describes an ingress rule for findings, with its mistake if it admits every pod."""
     name = f"ingress[{number}] of {policy}"
     rule = rules[number]
     entities = sorted(ENTITIES_WITH_PODS.intersection(rule.get("fromEntities") or ()))
@@ -397,10 +412,13 @@ def _ingress_rule(policy: str, rules: Sequence[Object], number: int) -> AllowRul
 
 
 def _ports(entry: Object, name: str, direction: Direction) -> Condition:
-    """A port with HTTP or other layer 7 rules is open, because some requests pass."""
-    ports: list[Condition] = (
-        [] if entry.get("ports") else [Unknown(f"an entry of toPorts without ports in {name}")]
-    )
+    """Returns the ports that one entry of ``toPorts`` opens.
+
+    A port with HTTP or other layer 7 rules is open, because some requests pass.
+    """
+    ports: list[Condition] = []
+    if not entry.get("ports"):
+        ports.append(Unknown(f"an entry of toPorts without ports in {name}"))
     for port in entry.get("ports") or ():
         text = str(port.get("port") or 0)
         protocol = str(port.get("protocol") or "ANY").upper()

@@ -62,6 +62,7 @@ DERIVED_LABELS = ("io.cilium.", "io.kubernetes.")
 
 
 def _specs(policy: Object) -> Iterator[tuple[Object, FieldPath]]:
+    """Yields each spec of a policy with its location. A policy may have both ``spec`` and ``specs``."""
     if policy.get("spec") is not None:
         yield policy["spec"], FieldPath(policy, ("spec",))
     for index, spec in enumerate(policy.get("specs") or ()):
@@ -172,6 +173,7 @@ def _port_rejections(field: str, entry: Object, at: FieldPath) -> Iterator[Findi
 
 @lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[("cilium.io", kind) for kind in KINDS])
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds what Cilium rejects in a policy, and the selectors and names that match nothing."""
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")
     # The operator's report would only repeat an error that was found here.
@@ -292,6 +294,7 @@ def policies_in(scope: Scope) -> list[Object]:
 
 
 def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds layer 7 rules while the proxy is off, and ``toFQDNs`` without a DNS rule."""
     for _, rule, at in _rules(policy):
         if any(entry.get("rules") for entry in rule.get("toPorts") or ()) and _is_proxy_off(scope):
             message = "it has layer 7 rules, but enable-l7-proxy is false in cilium-config"
@@ -337,6 +340,7 @@ def _without_dns_rule(policy: Object, scope: Scope) -> str:
 
 
 def _is_about_pod_labels(selector: Object) -> bool:
+    """Returns whether a pod's own labels decide every requirement of a selector."""
     keys = [
         *(selector.get("matchLabels") or ()),
         *(entry["key"] for entry in selector.get("matchExpressions") or ()),

@@ -38,8 +38,12 @@ CHOICES = {
 
 @dataclass
 class Settings:
-    """The values by their key in the ConfigMap. ``names`` has the names that the user wrote, if they differ.
-    ``partial`` settings may be merged with others, so a missing one need not have its default."""
+    """The settings of an agent or the operator, each with the location at which a finding is reported.
+
+    The values by their key in the ConfigMap. ``names`` has the names that the user wrote, if they
+    differ. ``partial`` settings may be merged with others, so a missing one need not have its
+    default.
+    """
 
     values: dict[str, str]
     locations: dict[str, FieldPath]
@@ -54,13 +58,16 @@ class Settings:
         return self.get(key, str(default)).lower() in {"true", "1", "t"}
 
     def name(self, key: str) -> str:
+        """Returns the name under which the user wrote a setting, such as its Helm value."""
         return self.names.get(key, key)
 
     def is_before(self, *version: int) -> bool:
+        """Returns whether Cilium is known to be older than a version."""
         return bool(self.version) and self.version < version
 
     @property
     def tunnels(self) -> bool:
+        """Whether traffic between nodes is encapsulated. Before 1.14, ``tunnel: disabled`` turned that off."""
         return self.get("routing-mode") != "native" and self.get("tunnel") != "disabled"
 
     def mistake(
@@ -96,11 +103,13 @@ def config_maps(scope: Scope) -> list[Object]:
 
 
 def _read(config_map: Object, container: Container | None) -> Settings:
+    """Returns the settings of a ConfigMap, overridden by the flags of the container."""
     values = dict(config_map.get("data") or {})
     settings = Settings(values, {key: FieldPath(config_map, ("data", key)) for key in values})
     if container:
         settings.version = container.version
         for argument, following in pairwise([*container.argv, "--"]):
+            # A flag is --key=value, --key value, or --key alone for true.
             match = re.fullmatch(r"--([a-z0-9-]+)(?:=(.*))?", argument)
             if match:
                 values[match[1]] = match[2] or ("true" if following.startswith("-") else following)
@@ -109,6 +118,7 @@ def _read(config_map: Object, container: Container | None) -> Settings:
 
 
 def agent_mistakes(settings: Settings) -> Iterator[Finding]:
+    """Finds invalid and replaced settings, and combinations with which the agent does not start."""
     for key, allowed in CHOICES.items():
         value = settings.get(key)
         if value and value.lower() not in allowed and "$" not in value:
@@ -129,8 +139,13 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
                 NO_EFFECT, f"replaced-setting:{key}", key, message, f"use {replacement}"
             )
 
-    yield from _routing(settings)
-    yield from _load_balancing(settings)
+    yield from _routing_mistakes(settings)
+    yield from _load_balancing_mistakes(settings)
+    yield from _bbr_mistakes(settings)
+
+
+def _bbr_mistakes(settings: Settings) -> Iterator[Finding]:
+    """Finds BBR congestion control for pods without the BPF host routing that it needs."""
     bbr = settings.name("enable-bbr")
     masquerade = settings.name("enable-bpf-masquerade")
     masquerades = settings.is_on("enable-ipv4-masquerade", default=True)
@@ -154,7 +169,7 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
         )
 
 
-def _routing(settings: Settings) -> Iterator[Finding]:
+def _routing_mistakes(settings: Settings) -> Iterator[Finding]:
     mode = "tunnel" if "tunnel" in settings.values else "routing-mode"
     direct = "auto-direct-node-routes"
     if settings.tunnels and settings.is_on(direct):
@@ -186,7 +201,8 @@ def _routing(settings: Settings) -> Iterator[Finding]:
         yield settings.mistake(REJECTED, "no-native-routing-cidr", key, message, remedy, cidr)
 
 
-def _load_balancing(settings: Settings) -> Iterator[Finding]:
+def _load_balancing_mistakes(settings: Settings) -> Iterator[Finding]:
+    """Finds direct server return (DSR) together with a tunnel that cannot carry it."""
     key = "bpf-lb-mode" if "bpf-lb-mode" in settings.values else "node-port-mode"
     balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {
         "true",
@@ -197,11 +213,10 @@ def _load_balancing(settings: Settings) -> Iterator[Finding]:
     if not (balances and settings.tunnels and settings.get(key) in {"dsr", "hybrid"}):
         return
     if dispatch != "ipip" and (protocol, dispatch) != ("geneve", "geneve"):
-        rule, effect = (
-            (NO_EFFECT, "falls back to snat")
-            if settings.is_before(1, 14)
-            else (REJECTED, "does not start")
-        )
+        if settings.is_before(1, 14):
+            rule, effect = NO_EFFECT, "falls back to snat"
+        else:
+            rule, effect = REJECTED, "does not start"
         mode = f"{settings.name(key)} {settings.get(key)}"
         message = f"the agent {effect}: {mode} cannot be used with this {protocol} tunnel"
         remedy = "use snat, native routing, or Geneve for both the tunnel and the DSR dispatch"
@@ -213,7 +228,7 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
     name = settings.get("cluster-name", "default")
     number = settings.get("cluster-id", "0")
     most = 511 if settings.get("max-connected-clusters") == "511" else 255
-    if "$" in name + number or "{" in name + number:
+    if "$" in name + number or "{" in name + number:  # a variable or a template
         return
     if not number.isdecimal() or int(number) > most:
         message = f"{settings.name('cluster-id')} cannot be {redact_text(number, 'value')}"
@@ -229,9 +244,8 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
             NOT_SHARED, "default-cluster-name", "cluster-id", message, remedy, "cluster-name"
         )
 
-    if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name) and not settings.is_before(
-        1, 17
-    ):
+    is_valid_name = re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name)
+    if not is_valid_name and not settings.is_before(1, 17):
         message = f"the agent does not start: {settings.name('cluster-name')} is invalid"
         remedy = "use at most 32 lower-case letters, digits and hyphens, with a letter or digit at both ends"
         yield settings.mistake(NOT_SHARED, "invalid-cluster-name", "cluster-name", message, remedy)
@@ -239,6 +253,7 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
 
 @lint_rule(REJECTED, NO_EFFECT, NOT_SHARED, kinds=[("", "ConfigMap")])
 def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    """Applies all rules for the settings to cilium-config, and finds the keys that have no effect."""
     if config_map["metadata"]["name"] != CONFIG_MAP:
         return
 
@@ -250,7 +265,7 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
             message = f"Cilium has no setting {key}"
             remedy = "remove it, and set spec.replicas of the Deployment"
             yield settings.mistake(NO_EFFECT, f"unknown-setting:{key}", key, message, remedy)
-        elif re.fullmatch(r"[a-z][a-zA-Z0-9.]*[A-Z]\w*", key):
+        elif re.fullmatch(r"[a-z][a-zA-Z0-9.]*[A-Z]\w*", key):  # such as kubeProxyReplacement
             remedy = "write the name of the agent's flag, in lower case with hyphens, and not that of the Helm value"
             yield settings.mistake(
                 NO_EFFECT, f"unknown-setting:{key}", key, f"Cilium has no setting {key}", remedy

@@ -20,6 +20,7 @@ OPERATOR_ADDRESS = "localhost:9234"
 
 @lint_rule(NEVER_READY, kinds=[("apps", "DaemonSet")])
 def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the probes and privileges of the agents, and that something installs the CNI plugin."""
     agent = container_of(daemon_set, scope, AGENT)
     if not agent:
         return
@@ -52,6 +53,7 @@ def agent_mistakes(daemon_set: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(NEVER_READY, NOT_REDUNDANT, kinds=[("apps", "Deployment")])
 def operator_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the replicas of the operator, and that its probes use the address on which it listens."""
     operator = container_of(deployment, scope, OPERATOR)
     if not operator:
         return

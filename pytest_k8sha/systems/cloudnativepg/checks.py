@@ -1,6 +1,7 @@
-"""CloudNativePG clusters archive their WAL, and their backups succeed on schedule. Read-only.
+"""Checks that CloudNativePG clusters archive their WAL, and that their backups succeed on schedule. Read-only.
 
-The backup times in the status of a Cluster are not updated for plugins, so its Backup objects count as well.
+The backup times in the status of a Cluster are not updated for plugins, so its Backup objects count
+as well.
 """
 
 from __future__ import annotations
@@ -73,7 +74,10 @@ def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
 
 
 def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] = ()) -> None:
-    """Raises `NotEvaluated` if the selected namespaces have no Cluster and no ScheduledBackup."""
+    """Checks each Cluster, and finds the ScheduledBackups whose Cluster does not exist.
+
+    Raises `NotEvaluated` if the selected namespaces have no Cluster and no ScheduledBackup.
+    """
 
     def by_database(kind: str) -> dict[tuple[str, str], list[Object]]:
         groups: dict[tuple[str, str], list[Object]] = {}
@@ -89,7 +93,7 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
         schedules, backups = by_database("ScheduledBackup"), by_database("Backup")
     except ApiError as error:
         for (database,) in databases.values():
-            judge.add(_archiving(database))
+            judge.add(_archiving_failures(database))
             judge.inconclusive(database, f"cannot list its Backups and ScheduledBackups: {error}")
         schedules = {}
     else:
@@ -103,16 +107,8 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
         for schedule in schedules[namespace, name]:
             if not schedule["spec"].get("suspend"):
                 remedy = "correct spec.cluster.name, or delete the ScheduledBackup"
-                judge.add(
-                    [
-                        _failed(
-                            schedule,
-                            "missing-cluster",
-                            f"its Cluster {name} does not exist",
-                            remedy,
-                        )
-                    ]
-                )
+                message = f"its Cluster {name} does not exist"
+                judge.add([_failed(schedule, "missing-cluster", message, remedy)])
 
 
 def results(
@@ -122,13 +118,13 @@ def results(
     if annotations_of(database).get(HIBERNATION) == "on":
         return [Finding.skipped(database, "it is hibernated")]
 
-    problems = [*_archiving(database), *_last_attempt(database, backups)]
+    problems = [*_archiving_failures(database), *_last_backup_failures(database, backups)]
     last = _last_success(database, backups)
     if not (schedules or last or _methods(database)):
         reason = "CloudNativePG is not configured to back it up; backups by other tools are not seen here"
         return problems or [Finding.skipped(database, reason)]
 
-    problems += _schedules(database, schedules, backups)
+    problems += _scheduling_failures(database, schedules, backups)
     if problems:
         return problems
     if not last:
@@ -167,7 +163,7 @@ def _plugins(database: Object) -> list[Object]:
     ]
 
 
-def _archiving(database: Object) -> Iterator[Finding]:
+def _archiving_failures(database: Object) -> Iterator[Finding]:
     condition = _condition(database, ARCHIVING)
     if condition.get("status") == "False":
         message = f"WAL archiving fails ({ARCHIVING} is False): {redact_text(condition.get('message')) or 'no message'}"
@@ -178,7 +174,7 @@ def _archiving(database: Object) -> Iterator[Finding]:
         yield _failed(database, "wal-archiving-fails", message, remedy)
 
 
-def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Finding]:
+def _last_backup_failures(database: Object, backups: Sequence[Object]) -> Iterator[Finding]:
     """Yields a failure if a backup has failed since the last successful one."""
     failures = []
     for backup in backups:
@@ -194,10 +190,14 @@ def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Findi
         message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"
         failures.append((condition.get("lastTransitionTime", last), message))
 
-    if failures and max(failures)[0] >= last:
+    if not failures:
+        return
+
+    failed_at, description = max(failures)
+    if failed_at >= last:
         remedy = "read status.error of the Backup, correct the cause, and create a new Backup"
         yield _failed(
-            database, "last-backup-failed", f"its last backup failed: {max(failures)[1]}", remedy
+            database, "last-backup-failed", f"its last backup failed: {description}", remedy
         )
 
 
@@ -220,14 +220,15 @@ def _last_success(database: Object, backups: Sequence[Object], method: str = "")
     return str(max(times))
 
 
-def _schedules(
+def _scheduling_failures(
     database: Object, schedules: Sequence[Object], backups: Sequence[Object]
 ) -> Iterator[Finding]:
+    """Checks each active schedule of a Cluster. One without any schedule needs a recent Backup."""
     active = [schedule for schedule in schedules if not schedule["spec"].get("suspend")]
     if schedules and not active:
         names = ", ".join(schedule["metadata"]["name"] for schedule in schedules)
         message = f"its ScheduledBackup {names} is suspended"
-        fix = _resume(database, schedules, backups)
+        fix = _resume_fix(database, schedules, backups)
         yield _failed(database, "schedule-suspended", message, "set suspend: false", fix)
     elif not schedules and (
         not (last := _last_success(database, backups)) or age(last) > MAX_UNSCHEDULED_AGE
@@ -242,16 +243,19 @@ def _schedules(
             database, "no-scheduled-backup", f"it has no ScheduledBackup, and {state}", remedy
         )
 
+    # A backup by one method must not hide that the schedule of another is overdue.
     several_methods = len({_method(schedule) for schedule in active}) > 1
     for schedule in active:
         last = _last_success(database, backups, _method(schedule) if several_methods else "")
-        yield from _schedule(database, schedule, last, backups)
+        yield from _schedule_failures(database, schedule, last, backups)
 
 
-def _resume(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> Fix | None:
+def _resume_fix(
+    database: Object, schedules: Sequence[Object], backups: Sequence[Object]
+) -> Fix | None:
     """Returns a fix if there is only one schedule to resume, and it would work."""
     schedule = schedules[0]
-    problems = _schedule(database, schedule, _last_success(database, backups), backups)
+    problems = _schedule_failures(database, schedule, _last_success(database, backups), backups)
     if len(schedules) > 1 or any(
         not problem.code.startswith("backup-overdue") for problem in problems
     ):
@@ -261,9 +265,10 @@ def _resume(database: Object, schedules: Sequence[Object], backups: Sequence[Obj
     return Fix(summary, (changes.patch(schedule, {"spec": {"suspend": False}}, "merge"),))
 
 
-def _schedule(
+def _schedule_failures(
     database: Object, schedule: Object, last: str, backups: Sequence[Object]
 ) -> Iterator[Finding]:
+    """Checks that a ScheduledBackup can run, and that the ``last`` successful backup is not overdue for it."""
     name = schedule["metadata"]["name"]
     method = _method(schedule)
     expression = schedule["spec"]["schedule"]

@@ -41,7 +41,11 @@ def explain(database: PodDatabase, replication: Replication) -> Replication:
 
 
 def with_settings(replication: Replication, spec: Object) -> Replication:
-    """A primary is replaced after it has failed a probe, the failover delay has passed, and its Lease has expired."""
+    """Adds what the spec of a Cluster says about the time to detect a failure, and the remedies that fit it.
+
+    A primary is replaced after it has failed a probe, the failover delay has passed, and its Lease
+    has expired.
+    """
     probes = spec.get("probes") or {}
     synchronous = (spec.get("postgresql") or {}).get("synchronous") or {}
     liveness = probes.get("liveness") or {}
@@ -62,14 +66,13 @@ def with_settings(replication: Replication, spec: Object) -> Replication:
 
     readiness = probes.get("readiness") or {}
     liveness_timeout = spec.get("livenessProbeTimeout", 30)
+    lease = (spec.get("primaryLease") or {}).get("leaseDurationSeconds", DEFAULT_LEASE)
     failure = max(STATUS_TIMEOUT, _duration(readiness, 30), _duration(liveness, liveness_timeout))
     return replace(
         replication,
         setting=f"{replication.setting}; CloudNativePG: {', '.join(settings)}",
         failover=True,
-        detection=failure
-        + delay
-        + (spec.get("primaryLease") or {}).get("leaseDurationSeconds", DEFAULT_LEASE),
+        detection=failure + delay + lease,
         outage_remedy=OUTAGE_REMEDY,
         loss_remedy="; ".join(filter(None, remedies)),
     )
@@ -78,8 +81,6 @@ def with_settings(replication: Replication, spec: Object) -> Replication:
 def _duration(probe: Object, default: float) -> float:
     """Returns the seconds until a probe counts as failed. ``default`` applies to a probe without settings."""
     period = probe.get("periodSeconds", 10)
-    return float(
-        period * probe["failureThreshold"]
-        if "failureThreshold" in probe
-        else max(default, 3 * period)
-    )
+    if "failureThreshold" in probe:
+        return float(period * probe["failureThreshold"])
+    return float(max(default, 3 * period))

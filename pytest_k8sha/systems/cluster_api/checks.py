@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def _available(cluster: Object, _: Scope) -> Iterator[Finding]:
-    # v1beta1 has the latter.
+    # v1beta2 has the condition Available, and v1beta1 has Ready.
     summary = condition(cluster, "Available") or condition(cluster, "Ready")
     if summary.get("status") != "True":
         message = f"it is not available: {summary.get('reason') or 'the condition is missing'}"
@@ -37,6 +37,7 @@ def _machines_ready(obj: Object, _: Scope) -> Iterator[Finding]:
 
 
 def _watched(workers: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a MachineDeployment with machines that no MachineHealthCheck selects."""
     health_checks = scope.by_name(
         *lint_rules.HEALTH_CHECK, workers["metadata"]["namespace"]
     ).values()
@@ -57,7 +58,10 @@ def _repairing(health_check: Object, _: Scope) -> Iterator[Finding]:
 
 
 def _observed(obj: Object, _: Scope) -> list[Finding]:
-    """Must be the last rule of a kind, so that it hides no mistake."""
+    """Raises `Inconclusive` if the status is of an earlier generation.
+
+    It must be the last rule of a kind, so that it hides no mistake.
+    """
     observed = value_at(obj, "status.observedGeneration")
     generation = obj["metadata"].get("generation", 0)
     if observed is not None and observed < generation:

@@ -58,12 +58,16 @@ def _argument(control_plane: Object, name: str) -> str:
 
 
 def _minor(version: str | None) -> int:
+    """Returns 31 for ``v1.31.2``; 0 for anything that is not a version."""
     match = re.match(r"v?1\.(\d+)\.", version or "")
     return int(match[1]) if match else 0
 
 
-def _lasting(obj: Object, remedy: str) -> str:
-    """Cluster API reverts a change to an object that it generates from a ClusterClass."""
+def _lasting_remedy(obj: Object, remedy: str) -> str:
+    """Returns a remedy that says where to make the change, so that it lasts.
+
+    Cluster API reverts a change to an object that it generates from a ClusterClass.
+    """
     is_generated = f"topology.{GROUP}/owned" in (obj["metadata"].get("labels") or {})
     if not is_generated:
         return remedy
@@ -77,12 +81,14 @@ def machine_labels(workers: Object) -> dict[str, str]:
 
 
 def covers(health_check: Object, workers: Object) -> bool:
+    """Returns whether a MachineHealthCheck selects the Machines of a MachineDeployment."""
     same_cluster = health_check["spec"]["clusterName"] == workers["spec"]["clusterName"]
     return same_cluster and selects(health_check["spec"].get("selector"), machine_labels(workers))
 
 
 @lint_rule(NOT_CONFINED, kinds=[CLUSTER])
 def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds another Cluster with the same control plane or infrastructure object."""
     for path in ("spec.controlPlaneRef", "spec.infrastructureRef"):
         ours = [value_at(cluster, f"{path}.kind"), value_at(cluster, f"{path}.name")]
         for other in _siblings(cluster, scope, CLUSTER).values():
@@ -96,12 +102,13 @@ def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(NOT_CONFINED, kinds=[CLUSTER])
 def _shared_endpoint(cluster: Object, scope: Scope) -> Iterator[Finding]:
-    endpoint = value_at(cluster, path := "spec.controlPlaneEndpoint") or {}
+    path = "spec.controlPlaneEndpoint"
+    endpoint = value_at(cluster, path) or {}
     if endpoint.get("host") and "$" not in str(endpoint):
-        twins = (other for other in scope.objects(*CLUSTER) if other is not cluster)
-        twin = next((other for other in twins if value_at(other, path) == endpoint), None)
-        if twin:
-            message = f"Cluster {name_of(twin)} has the same address for its API server"
+        others = (other for other in scope.objects(*CLUSTER) if other is not cluster)
+        rival = next((other for other in others if value_at(other, path) == endpoint), None)
+        if rival:
+            message = f"Cluster {name_of(rival)} has the same address for its API server"
             yield NOT_CONFINED.failed(
                 f"shared:{path}", at(cluster, path), message, "create each Cluster with its own"
             )
@@ -113,6 +120,7 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     for other in scope.objects(*CONTROL_PLANE):
         shared = {*(value_at(control_plane, path) or ())} & {*(value_at(other, path) or ())}
         prefixes = {_argument(obj, "etcd-prefix") or "/registry" for obj in (control_plane, other)}
+        # A loopback address, a Service name or a variable may lead to another etcd in each cluster.
         is_remote = any(
             not re.search(r"//(localhost|127\.|\[::1])|\.svc\b|\$", endpoint) for endpoint in shared
         )
@@ -128,7 +136,9 @@ def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
         message = (
             "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
         )
-        remedy = f"bind the users to roles, then {_lasting(control_plane, 'remove the argument')}"
+        remedy = (
+            f"bind the users to roles, then {_lasting_remedy(control_plane, 'remove the argument')}"
+        )
         yield NOT_CONFINED.failed(
             "always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy
         )
@@ -136,13 +146,16 @@ def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[CLUSTER])
 def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
+    """Finds overlapping address ranges, a control plane of one machine, and a paused Cluster."""
     pods, services = (
         value_at(cluster, f"spec.clusterNetwork.{key}.cidrBlocks") or []
         for key in ("pods", "services")
     )
     if "$" not in f"{pods}{services}":
         yield from overlapping_ranges(at(cluster, "spec.clusterNetwork"), pods, services)
-    if value_at(cluster, path := "spec.topology.controlPlane.replicas") == 1:
+
+    path = "spec.topology.controlPlane.replicas"
+    if value_at(cluster, path) == 1:
         yield FRAGILE.failed(
             "one-replica", at(cluster, path), "its control plane has 1 machine", f"set {path}: 3"
         )
@@ -165,12 +178,13 @@ def _paused(obj: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[CONTROL_PLANE])
 def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
+    """Checks that a control plane has enough machines for the quorum of etcd, also during a rollout."""
     replicas = control_plane["spec"].get("replicas", 1)
     location = at(control_plane, "spec.replicas")
     if not isinstance(replicas, int):  # a variable of a template
         return
     if replicas == 1:
-        remedy = _lasting(control_plane, "set the control plane's replicas: 3")
+        remedy = _lasting_remedy(control_plane, "set the control plane's replicas: 3")
         yield FRAGILE.failed("one-replica", location, "the control plane has 1 machine", remedy)
     elif replicas < 1 or (
         replicas % 2 == 0 and not value_at(control_plane, f"{_KUBEADM}.etcd.external")
@@ -190,6 +204,7 @@ def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[WORKERS])
 def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a MachineDeployment that contradicts itself, cannot roll out, or is newer than its control plane."""
     name = workers["spec"]["clusterName"]
     path = "spec.template.spec.clusterName"
     if value_at(workers, path) not in {None, name}:
@@ -208,7 +223,8 @@ def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
 
     reference = value_at(_siblings(workers, scope, CLUSTER).get(name), "spec.controlPlaneRef.name")
     version = value_at(_siblings(workers, scope, CONTROL_PLANE).get(reference), "spec.version")
-    if 0 < _minor(version) < _minor(value_at(workers, path := "spec.template.spec.version")):
+    path = "spec.template.spec.version"
+    if 0 < _minor(version) < _minor(value_at(workers, path)):
         message = f"its machines are newer than the control plane, which has {version}, so none is created"
         yield FRAGILE.failed(
             "version-skew", at(workers, path), message, "upgrade the control plane first"
@@ -217,6 +233,7 @@ def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[HEALTH_CHECK])
 def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a MachineHealthCheck with an invalid selector, or with a limit that allows no repair."""
     name = health_check["spec"]["clusterName"]
     selector = health_check["spec"].get("selector") or {}
     if not any(selector.values()) or required_labels(selector).get(CLUSTER_NAME, name) != name:
@@ -229,9 +246,10 @@ def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     path, limit = _first(
         health_check, "spec.remediation.triggerIf.unhealthyLessThanOrEqualTo", "spec.maxUnhealthy"
     )
-    if _first(health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange")[
-        1
-    ]:
+    _, unhealthy_range = _first(
+        health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange"
+    )
+    if unhealthy_range:
         return  # the range takes precedence
 
     machines = value_at(health_check, "status.expectedMachines")
@@ -244,7 +262,9 @@ def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
     if limit in {0, "0%"} or (is_percentage and scaled(limit, machines, up=False) == 0):
         share = f" of {machines} machines, rounded down," if is_percentage else ""
         message = f"it repairs only while at most {limit}{share} are unhealthy, so it never repairs a machine"
-        remedy = _lasting(health_check, f"set the health check's {path.removeprefix('spec.')}: 1")
+        remedy = _lasting_remedy(
+            health_check, f"set the health check's {path.removeprefix('spec.')}: 1"
+        )
         yield FRAGILE.failed("never-repairs", at(health_check, path), message, remedy)
 
 

@@ -44,6 +44,7 @@ _SETTINGS = re.compile(r"^scaleDown:", re.MULTILINE)
 
 @lint_rule(IGNORED, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds settings in a ConfigMap that Cluster Autoscaler does not read, and that no pod mounts."""
     name = name_of(config_map)
     data = config_map.get("data") or {}
     at = FieldPath(config_map, ("data",))
@@ -66,6 +67,7 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks that the ConfigMap of the priority expander has the right key, and that the expander is on."""
     at = FieldPath(config_map, ("data",))
     if PRIORITIES_KEY not in (config_map.get("data") or {}):
         message = f"the priority expander reads only the key {PRIORITIES_KEY}"
@@ -103,7 +105,11 @@ def _asks_for_spot(term: Object) -> bool:
 
 @lint_rule(ONLY_SPOT, kinds=[("apps", "Deployment"), ("apps", "StatefulSet")])
 def _workload(workload: Object, scope: Scope) -> Iterator[Finding]:
-    """A budget shows that the workload must stay up. One that also covers another workload may rely on that."""
+    """Finds a workload that has a PodDisruptionBudget, and may run only on spot nodes.
+
+    A budget shows that the workload must stay up. One that also covers another workload may rely on
+    that.
+    """
     template = workload["spec"]["template"]
     namespace = workload["metadata"]["namespace"]
     if not _requires_spot(template["spec"]):

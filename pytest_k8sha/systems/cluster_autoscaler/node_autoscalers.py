@@ -24,7 +24,10 @@ _SIZES = re.compile(r"cloudProviderTarget[=:] ?(\d+)\W+minSize[=:] ?\d+\W+maxSiz
 
 @dataclass(frozen=True)
 class NodeGroup:
-    """The status does not say which labels and taints the nodes of a group have."""
+    """A node group, as the status ConfigMap reports it.
+
+    The status does not say which labels and taints the nodes of a group have.
+    """
 
     size: int
     max_size: int
@@ -61,6 +64,11 @@ class ClusterAutoscaler(NodeAutoscaler):
         )
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:  # noqa: ARG002
+        """Returns whether the node groups can add ``needed`` domains of the topology ``key`` for a pod.
+
+        The labels and taints of a group are unknown. So growth is certain only for new hosts, and
+        only if the pod fits the existing nodes of a group that has room.
+        """
         groups = [group for group in self.groups if group.can_grow]
         if not groups:
             reason = "the node groups of Cluster Autoscaler are at their maxSize"

@@ -27,6 +27,7 @@ def _rejected(reason: str, code: str, field: str, remedy: str) -> Problem:
 
 
 def _conflicts(value: Object, pairs: tuple[tuple[str, str], ...], field: str) -> Iterator[Problem]:
+    """Yields a problem for each pair of fields that exclude each other, and are both set."""
     for first, second in pairs:
         if value.get(first) and value.get(second):
             yield _rejected(
@@ -144,6 +145,7 @@ def resolver_problems(resolver: Object) -> Iterator[Problem]:
         for target in targets:
             yield from _conflicts(target, TARGET_CONFLICTS, field)
 
+        # The targets that are this same service, in this same cluster.
         local = [
             t
             for t in targets

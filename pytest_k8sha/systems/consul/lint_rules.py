@@ -57,7 +57,9 @@ FIELDS = {
 }
 """The fields by kind and by the name of their parent."""
 NAMED_ENTRIES = ("failover", "subsets")
+"""The fields whose keys are names that the user chooses."""
 SINGLETONS = {"ProxyDefaults": "global", "Mesh": "mesh"}
+"""The only name that Consul accepts for each of these kinds."""
 
 
 def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object, FieldPath]]:
@@ -88,6 +90,7 @@ def _agents(scope: Scope) -> list[Object]:
 
 @lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, kind) for kind in FIELDS])
 def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds unknown fields and peers in a config entry, and applies the rules of its kind."""
     peerings = [
         name_of(p)
         for kind in ("PeeringAcceptor", "PeeringDialer")
@@ -115,6 +118,7 @@ def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _needs_http(service: str, at: FieldPath, scope: Scope) -> Iterator[Finding]:
+    """Reports an entry that works only with HTTP, if the ServiceDefaults of its service set TCP."""
     for defaults in scope.objects(GROUP, "ServiceDefaults"):
         is_beside = defaults["metadata"]["namespace"] == at.obj["metadata"]["namespace"]
         if is_beside and (name_of(defaults), value_at(defaults, "spec.protocol")) == (
@@ -130,6 +134,7 @@ def _needs_http(service: str, at: FieldPath, scope: Scope) -> Iterator[Finding]:
 
 
 def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks that a split service uses HTTP, and that its resolver defines each subset."""
     at = FieldPath(splitter, ("spec", "splits"))
     resolvers = scope.by_name(GROUP, "ServiceResolver", splitter["metadata"]["namespace"])
     yield from _needs_http(name_of(splitter), at, scope)
@@ -152,6 +157,9 @@ def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds permissions that need HTTP, a peer that may do more than its local namesake, and a
+    default that allows.
+    """
     at = FieldPath(intentions, ("spec", "sources"))
     sources = value_at(intentions, "spec.sources") or []
     limited = set()  # the local services that may send only some requests
@@ -205,6 +213,7 @@ def _singleton(obj: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, "ExportedServices")])
 def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the fields of an ExportedServices, and that the agents have the TLS that a peering needs."""
     yield from _entry(exports, scope)
     agents = _agents(scope)
     has_tls = any(value_at(agent, "ports.grpc_tls") or agent.get("tls") for agent in agents)

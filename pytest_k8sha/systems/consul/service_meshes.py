@@ -1,4 +1,7 @@
-"""How the mesh trials configure Consul. A service's identity is its name, and each pod in the mesh needs a Service."""
+"""How the mesh experiments configure Consul.
+
+A service's identity is its name, and each pod in the mesh needs a Service.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +55,7 @@ def _require_unique_name(service: MeshService) -> None:
 def _objects(
     service: MeshService, *sources: Object, defaults: Object | None = None, **spec: object
 ) -> list[Object]:
+    """Returns what every experiment needs: the callers' Services, ServiceDefaults, and intentions for ``sources``."""
     _require_unique_name(service)
     intentions = {"destination": {"name": service.name}, "sources": [*sources], **spec}
     return [
@@ -113,7 +117,7 @@ class Consul(ServiceMesh):
             "issuer": issuer,
             "jsonWebKeySet": {"local": {"jwks": base64.b64encode(jwks.encode()).decode()}},
         }
-        # Its name is global.
+        # The name of a provider is global, so it is named after the experiment's namespace.
         provider = service.object(API_VERSION, "JWTProvider", spec, service.namespace)
         return [
             provider,

@@ -171,25 +171,26 @@ def _snapshot_problems(
         elif age > plan.max_age:
             problems.append(("too-old", f"its newest snapshot {name} is {hours(age)} old"))
 
-    latest = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")
+    # The class is that of the newest snapshot, whether it is usable or not.
+    class_name = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")
     default = [n for n, c in classes.items() if annotations_of(c).get(DEFAULT_CLASS) == "true"]
-    if latest and latest not in classes:
-        problems.append(("class-missing", f"its VolumeSnapshotClass {latest} does not exist"))
-    elif not latest and not default:
+    if class_name and class_name not in classes:
+        problems.append(("class-missing", f"its VolumeSnapshotClass {class_name} does not exist"))
+    elif not class_name and not default:
         problems.append(
             ("no-default-class", "it names no VolumeSnapshotClass, and none is the default")
         )
-    elif latest and classes[latest].get("driver") not in drivers:
-        message = f"the driver {classes[latest].get('driver')} of its VolumeSnapshotClass {latest} is not installed"
+    elif class_name and classes[class_name].get("driver") not in drivers:
+        driver = classes[class_name].get("driver")
+        message = f"the driver {driver} of its VolumeSnapshotClass {class_name} is not installed"
         problems.append(("driver-missing", message))
     return problems
 
 
 def creation_time(snapshot: Object) -> float:
     """Returns when the snapshot was taken according to the driver, or else when the object was created."""
-    created = (snapshot.get("status") or {}).get("creationTime") or snapshot["metadata"][
-        "creationTimestamp"
-    ]
+    status = snapshot.get("status") or {}
+    created = status.get("creationTime") or snapshot["metadata"]["creationTimestamp"]
     return seconds_of(created)
 
 

@@ -13,7 +13,10 @@ _FIELDS = KeyValue._fields[1:]
 
 @dataclass
 class Difference:
-    """The keys that differ from the ``wanted`` content. ``changed`` names the fields that differ."""
+    """The keys in which a store differs from the expected content; false if there are none.
+
+    ``changed`` has the names of the fields that differ, for each key.
+    """
 
     missing: list[str] = field(default_factory=list)
     extra: list[str] = field(default_factory=list)
@@ -29,13 +32,13 @@ class Difference:
             ("extra", self.extra),
             ("changed", list(self.changed)),
         ):
-            if keys:
-                shown = (
-                    f"{keys[0]} ({', '.join(self.changed[keys[0]])})"
-                    if name == "changed"
-                    else keys[0]
-                )
-                parts.append(f"{len(keys)} {name}, such as {shown}")
+            if not keys:
+                continue
+
+            example = keys[0]
+            if name == "changed":
+                example = f"{example} ({', '.join(self.changed[example])})"
+            parts.append(f"{len(keys)} {name}, such as {example}")
 
         return "; ".join(parts) or "no difference"
 

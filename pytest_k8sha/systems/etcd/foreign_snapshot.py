@@ -70,10 +70,9 @@ def as_in_snapshot(
     stored = {workloads.path_of_key(key): key_value.value for key, key_value in content.items()}
     expected = {}
     for name, (_, replicas) in workloads.workloads_in_snapshot(now, content).items():
+        kind = name.split()[0]
         try:
-            ready = protobuf.integer(
-                stored[workloads.path_of(name)], _STATUS, _READY[name.split()[0]]
-            )
+            ready = protobuf.integer(stored[workloads.path_of(name)], _STATUS, _READY[kind])
         except ValueError:
             ready = replicas
         expected[name] = workloads.Pods(ready, replicas)

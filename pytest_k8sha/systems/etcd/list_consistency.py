@@ -21,8 +21,11 @@ LISTED = (
 
 
 def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
-    """Returns the number of listed objects, the lists that differ from the first server's read of etcd, and the servers
-    that returned no list."""
+    """Lists each kind of `LISTED` on every API server, and compares the lists with the first one.
+
+    Returns the number of objects, a description of each list that differs, and one of each server
+    that returned no list.
+    """
     differences = []
     silent = {}
     count = 0
@@ -31,6 +34,7 @@ def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
         for server in servers:
             try:
                 path = server.discovery.find(api_version, kind).path()
+                # Without a resourceVersion the list is current; "0" reads the watch cache.
                 for version in ("", "0"):
                     query = {"resourceVersion": version} if version else None
                     items = server.request("GET", path, query=query)["items"]
@@ -40,11 +44,13 @@ def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
                         for m in metadata
                     }
                     if reference is None:
-                        reference, count = versions, count + len(versions)
+                        reference = versions
+                        count += len(versions)
                     elif versions != reference:
                         diffs = sorted({*versions.items()} ^ {*reference.items()})
                         source = "the watch cache (resourceVersion=0)" if version else "etcd"
-                        difference = f"{len(diffs)} differ, such as {diffs[0][0]}"
+                        example, _ = diffs[0]
+                        difference = f"{len(diffs)} differ, such as {example}"
                         differences.append(f"{kind} from {source} of {server.server}: {difference}")
             except K8shaError as error:
                 silent[server.server] = f"{server.server} returned no list: {error}"

@@ -204,6 +204,7 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
             continue
 
         status = reply.status
+        # A member that reports no quota has etcd's default. A negative one disables the limit.
         quota = status.quota or 2 * 2**30
         alarms = [alarm for member, alarm in sorted(active_alarms) if member == status.member]
         problems = [f"the alarm {alarm} is raised" for alarm in alarms]

@@ -93,23 +93,27 @@ def examine(
 
 
 def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill:
-    """Restores the cluster. ``namespace`` belongs to the run. ``folder`` is private, and receives the snapshot and the
+    """Runs the drill: takes a snapshot unless the plan names one, kills etcd, restores it, and records the result.
+
+    ``namespace`` belongs to the run. ``folder`` is private, and receives the snapshot and the
     ledger.
 
-    No fault is injected until a trial restore of the snapshot has succeeded. Raises `Inconclusive` for an unusable
-    snapshot, and `UsageError` if the plan names members that do not exist. In both cases the cluster is unchanged.
-    After a later error, the old data is put back.
+    No fault is injected until a trial restore of the snapshot has succeeded. Raises `Inconclusive`
+    for an unusable snapshot, and `UsageError` if the plan names members that do not exist. In both
+    cases the cluster is unchanged. After a later error, the old data is put back.
     """
     storage = cluster.storage
     gateways = Gateway.all_of(storage.access)
     _require_members(cluster, plan, len(gateways))
 
+    # A workload of the drill's own, so that even an empty cluster has one that must survive.
     workload = nonce("kept")
     canary.placed(cluster, namespace, workload, timeout=_STEP_TIMEOUT)
     before = workloads.ready(cluster)
     before[f"Deployment {namespace}/{workload}"] = workloads.Pods(1, 1)
 
     planned = restorable(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
+    # A cluster is identified by the UID of kube-system, which a foreign snapshot replaces.
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = cluster.resource("v1", "Node").list() if foreign else []
@@ -136,6 +140,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
                 else:
                     restored_from, source = new_snapshot(cluster, plan, storage, gateways, folder)
 
+                # The restore loses these writes, which the ledger then measures.
                 _await_acknowledged(ledger, _count_acknowledged(ledger) + AFTER)
                 revision = max(gateway.revision for gateway in gateways)
 
@@ -319,7 +324,11 @@ def restore_members(
     source: ExaminedSnapshot,
     revision: int,
 ) -> list[MemberAfter]:
-    """Restores the members, and reads each one before any client writes to it."""
+    """Restores the members, and reads each one before any client writes to it.
+
+    ``revision`` is the last one before the disaster. If the plan names members, only those are
+    restored, each as a cluster of its own.
+    """
     folder = _new_folder(storage)
     try:
         data = {member: folder / str(member) for member in plan.members or range(len(gateways))}
@@ -373,6 +382,7 @@ def _read_member(
 
 @contextmanager
 def _recording_error(drill: Drill, problem: str) -> Iterator[None]:
+    """Keeps the first error in ``drill.trouble``, so that the remaining steps still run."""
     try:
         yield
     except K8shaError as error:
@@ -432,22 +442,22 @@ def _start_canary(cluster: Cluster, namespace: str) -> str:
 def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) -> None:
     """Waits until each workload is as ready as before, or until the timeout. Raises `K8shaError` if they could never be
     read."""
-    is_older = drill.source is None
+    # A snapshot that the user supplied is older than the drill, so a workload may have been scaled
+    # since.
+    is_users_snapshot = drill.source is None
 
     def ready() -> bool:
-        now = (
-            foreign_snapshot.running(cluster, drill.local_nodes)
-            if drill.foreign
-            else workloads.ready(cluster)
-        )
         if drill.foreign:  # this cluster's earlier state does not apply
+            now = foreign_snapshot.running(cluster, drill.local_nodes)
             before.update(foreign_snapshot.as_in_snapshot(now, drill.taken.content))
+        else:
+            now = workloads.ready(cluster)
 
         drill.workloads = len(before)
-        drill.missing = workloads.unready_workloads(before, now, scaled=is_older)
+        drill.missing = workloads.unready_workloads(before, now, scaled=is_users_snapshot)
         # A missing workload will not reappear, so do not wait for it.
         existing = {name: pods for name, pods in before.items() if name in now}
-        return not workloads.unready_workloads(existing, now, scaled=is_older)
+        return not workloads.unready_workloads(existing, now, scaled=is_users_snapshot)
 
     try:
         eventually(

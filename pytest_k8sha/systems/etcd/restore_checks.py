@@ -36,6 +36,7 @@ ANEW = (
     "take a new snapshot with `etcdctl snapshot save`, and copy the whole file; "
     "a copy of the data folder is not a snapshot"
 )
+"""The remedy for a damaged snapshot."""
 
 _drill_check = partial(check, impact="disrupt", controls=CLUSTER_RESTORE, requires=["storage:etcd"])
 
@@ -240,11 +241,15 @@ def ahead(judge: Judge, drill: Drill) -> None:
             name=name,
             code="revision-not-bumped",
         )
-        silent = "no event and no error: an informer would stay at the old state and never know"
-        behind = f"{watch.events} events as if nothing had happened" if watch.events else silent
-        summary = (
-            f"it was ended by the compaction at {watch.compacted}" if watch.compacted else behind
-        )
+
+        if watch.compacted:
+            summary = f"it was ended by the compaction at {watch.compacted}"
+        elif watch.events:
+            summary = f"{watch.events} events as if nothing had happened"
+        else:
+            summary = (
+                "no event and no error: an informer would stay at the old state and never know"
+            )
         subject = f"{name}: a watch from revision {drill.revision + 1}"
         judge.that(
             watch.compacted > 0,
@@ -315,7 +320,7 @@ def converging(judge: Judge, drill: Drill) -> None:
     judge = about(judge, None)
     remedy = "restart the controller managers and schedulers after the restore; read their logs"
 
-    def no_pods(subject: str, observation: str, name: str) -> None:
+    def report_missing_pods(subject: str, observation: str, name: str) -> None:
         if drill.obstacle:
             judge.inconclusive(subject, f"{observation}; {drill.obstacle}")
         else:
@@ -324,7 +329,7 @@ def converging(judge: Judge, drill: Drill) -> None:
             )
 
     for line in drill.missing:
-        no_pods("workload from before the disaster", line, "restored workloads")
+        report_missing_pods("workload from before the disaster", line, "restored workloads")
 
     if not drill.workloads:
         judge.inconclusive(
@@ -358,7 +363,7 @@ def converging(judge: Judge, drill: Drill) -> None:
             "new workload", "it was not tried, since the members of etcd hold different data"
         )
     elif _pod_timed_out(drill.unplaced):
-        no_pods("new workload", str(drill.unplaced), "new workload")
+        report_missing_pods("new workload", str(drill.unplaced), "new workload")
     else:
         judge.inconclusive("new workload", str(drill.unplaced or "it was not tried"))
 
@@ -408,6 +413,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     loss.unaltered(judge, drill.loss)
     remedy = "take snapshots more often"
     if drill.source is None:
+        # The drill uses the monotonic clock, and the snapshot's time is in seconds since the epoch.
         inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
         check_age(
             judge,

@@ -70,10 +70,13 @@ class Drill:
     rto: Interval | None
     rta: Rta | None = None
     disagreements: list[str] = field(default_factory=list)
+    """The lists that differ between API servers, or between etcd and a watch cache."""
     silent: list[str] = field(default_factory=list)
     """API servers that returned no list, each with the reason."""
     servers: int = 0
+    """The number of API servers whose lists were compared."""
     listed: int = 0
+    """The number of objects in those lists."""
     missing: list[str] = field(default_factory=list)
     """Workloads that were ready before the disaster and are not afterwards, and why."""
     workloads: int = 0
@@ -85,6 +88,7 @@ class Drill:
     unplaced: K8shaError | None = None
     """Why the new pod was not scheduled."""
     trouble: str = ""
+    """The first error that prevented reading the state after the restore."""
     foreign: bool = False
     """Whether the snapshot is of another cluster."""
     foreign_nodes: list[str] = field(default_factory=list)

@@ -28,7 +28,11 @@ _BLOCK = 1 << 20
 
 @dataclass(frozen=True)
 class Integrity:
-    """``problem`` says in one sentence why a file is not an intact snapshot. It is empty if the checksum matches."""
+    """The result of verifying a snapshot file.
+
+    ``problem`` says in one sentence why a file is not an intact snapshot. It is empty if the
+    checksum matches.
+    """
 
     size: int
     problem: str = ""
@@ -70,7 +74,8 @@ def integrity(path: Path) -> Integrity:
         with path.open("rb") as file:
             head = file.read(4096)
             file.seek(0)
-            total, left = sha256(), size - TRAILER
+            total = sha256()
+            left = size - TRAILER
             while left > 0 and (block := file.read(min(_BLOCK, left))):
                 total.update(block)
                 left -= len(block)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 LEASE_RENEW_INTERVAL = 10.0
 """Seconds between two renewals of an API server's Lease. The data may be this much newer than the newest Lease."""
 
-_OWN = re.compile(
+_CONTROL_PLANE_LEASE = re.compile(
     rb".*/leases/kube-system/(apiserver-[^/]+|kube-controller-manager|kube-scheduler)", re.DOTALL
 )
 """The keys of the control plane's Leases. Other components also write Leases to kube-system, using their own clocks."""
@@ -44,7 +44,7 @@ def moment(content: Mapping[bytes, KeyValue]) -> Interval:
     renewed = [
         seconds
         for key, entry in content.items()
-        if _OWN.fullmatch(key) and (seconds := _renewed(entry.value))
+        if _CONTROL_PLANE_LEASE.fullmatch(key) and (seconds := _renew_time(entry.value))
     ]
     if not renewed:
         raise Inconclusive(
@@ -61,11 +61,7 @@ def uid_of(content: Mapping[bytes, KeyValue], uid: str) -> bool:
         problem = "the cluster does not report the uid of kube-system, so the origin of the snapshot is unknown"
         raise Inconclusive(problem)
 
-    namespaces = [
-        key_value.value
-        for key, key_value in content.items()
-        if key.endswith(b"/namespaces/kube-system")
-    ]
+    namespaces = _stored_kube_system(content)
     if any(value.startswith(_ENCRYPTED) for value in namespaces):
         problem = "the snapshot has its namespaces encrypted, so its origin is unknown"
         raise Inconclusive(
@@ -78,20 +74,21 @@ def uid_of(content: Mapping[bytes, KeyValue], uid: str) -> bool:
 def uids(content: Mapping[bytes, KeyValue]) -> list[str]:
     """Returns the UIDs found in the kube-system namespace of this content. Empty if namespaces are encrypted at
     rest."""
-    values = [
-        key_value.value
-        for key, key_value in content.items()
-        if key.endswith(b"/namespaces/kube-system")
-    ]
+    found = []
+    for value in _stored_kube_system(content):
+        if not value.startswith(_ENCRYPTED):
+            found += [uid.decode() for uid in _UID.findall(value)]
+    return found
+
+
+def _stored_kube_system(content: Mapping[bytes, KeyValue]) -> list[bytes]:
+    """Returns the stored values of the namespace kube-system, under any key prefix."""
     return [
-        uid.decode()
-        for value in values
-        if not value.startswith(_ENCRYPTED)
-        for uid in _UID.findall(value)
+        entry.value for key, entry in content.items() if key.endswith(b"/namespaces/kube-system")
     ]
 
 
-def _renewed(value: bytes) -> float | None:
+def _renew_time(value: bytes) -> float | None:
     """Returns the ``renewTime`` of a stored Lease, or None if it is missing or unreadable."""
     with suppress(ValueError, KeyError, TypeError, IndexError):
         if not value.startswith(protobuf.MAGIC):

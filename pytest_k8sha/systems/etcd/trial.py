@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
 
 _BUMPS_SINCE = (3, 5, 10)
+"""The first version of etcdutl that has ``--bump-revision``."""
 _TIMEOUT = 300.0
 _START_TIMEOUT = 180.0
 """Seconds for etcd to start with a large store, on a machine that also runs a control plane."""
@@ -79,10 +80,12 @@ def restore(
     if done.code:
         shutil.rmtree(target, ignore_errors=True)
         last_line = (done.stderr.strip().splitlines() or [f"it exited with {done.code}"])[-1]
-        raise _fault(done.code, f"etcdutl refuses to restore {snapshot.name}: {last_line[-400:]}")
+        raise _classify_failure(
+            done.code, f"etcdutl refuses to restore {snapshot.name}: {last_line[-400:]}"
+        )
 
 
-def _fault(code: int, message: str) -> K8shaError:
+def _classify_failure(code: int, message: str) -> K8shaError:
     """Attributes a failure of the binary to the snapshot or to this machine, which may have killed it."""
     if code < 0 or any(phrase in message.lower() for phrase in _LOCAL_ERRORS):
         return Untried(
@@ -133,7 +136,7 @@ def member(tools: Tools, data: Path, journal: Journal | None = None) -> Iterator
             message = (
                 f"etcd exited with {program.code} on the restored data: {log.read_text()[-500:]}"
             )
-            raise _fault(program.code, message)
+            raise _classify_failure(program.code, message)
         return "leader" in gateway.status()
 
     try:

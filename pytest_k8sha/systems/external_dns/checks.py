@@ -73,15 +73,17 @@ def _scope(cluster: Cluster) -> Scope:
 
 
 def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
+    """Returns the controllers of all clusters. Raises `SystemAbsent` if every cluster was read and none has one."""
+
     def read(cluster: Cluster) -> list[Publisher]:
         scope = _scope(cluster)
         return [Publisher(cluster.name, c, [*c.records(scope)]) for c in records.controllers(scope)]
 
-    unread = len(judge.findings)
+    findings_before = len(judge.findings)
     publishers = [
         publisher for members in read_all(judge, overview, read).values() for publisher in members
     ]
-    if not publishers and len(judge.findings) == unread:
+    if not publishers and len(judge.findings) == findings_before:
         raise SystemAbsent(ABSENT)
     return publishers
 
@@ -187,6 +189,7 @@ def _judge_shared_names(
 
 
 def _is_same_name(first: Record, second: Record) -> bool:
+    """Returns whether two records have the same name and type. A CNAME counts as an A record."""
     types = [record.properties.get("type", "A").replace("CNAME", "A") for record in (first, second)]
     return first.name == second.name and types[0] == types[1]
 
@@ -248,7 +251,7 @@ def _ownership(controller: Controller) -> _Ownership:
 
 
 def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
-    """Yields the cause code and the message."""
+    """Yields the cause code and the message of a conflict between two clusters' records for one name."""
     roles = [record.properties.get("aws-failover") for record in (first, second)]
     if first.identifier == second.identifier:
         if records.contest(first, second):
@@ -298,7 +301,10 @@ def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:
 
 
 def judge_ttl(judge: Judge, publishers: Sequence[Publisher], rto: float) -> None:
-    """A name fails over if it has a set identifier, or if several clusters publish it."""
+    """Checks that the TTL of each name that fails over is shorter than the RTO.
+
+    A name fails over if it has a set identifier, or if several clusters publish it.
+    """
     for publisher in publishers:
         shared = {
             record.name

@@ -60,6 +60,7 @@ PER_CLUSTER = (
 
 
 def record_mistakes(record: Record) -> Iterator[Finding]:
+    """Finds the properties of a record that external-dns ignores, or that Route 53 rejects."""
     properties = {key: value for key, value in record.properties.items() if "$" not in value}
 
     def mistake(code: str, message: str, remedy: str) -> Finding:
@@ -85,14 +86,13 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
             "add one",
         )
 
-    if record.policies[1:]:
+    if len(record.policies) > 1:
         message = f"Route 53 rejects {' with '.join(record.policies)}"
         yield mistake("several-policies", message, "keep one routing policy")
 
-    is_unchecked = properties.get("aws-evaluate-target-health") == "false" or _versions(record) & {
-        4,
-        6,
-    }
+    # Only an alias record can take its health from its target, and an IP address is no alias.
+    has_ip_target = _ip_versions(record) & {4, 6}
+    is_unchecked = properties.get("aws-evaluate-target-health") == "false" or has_ip_target
     if (
         properties.get("aws-failover") == "PRIMARY"
         and is_unchecked
@@ -105,21 +105,22 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
 
     expected = {"A": 4, "AAAA": 6}.get(properties.get("type", ""))
     is_alias = "true" in {properties.get("alias"), properties.get("aws-alias")}
-    if expected and _versions(record) - {expected} and not is_alias:
+    if expected and _ip_versions(record) - {expected} and not is_alias:
         message = f"a target of its {properties['type']} record is not an IPv{expected} address"
         yield mistake(
             "invalid-target", message, "correct the target, or use the type CNAME for a name"
         )
 
 
-def _versions(record: Record) -> set[int]:
+def _ip_versions(record: Record) -> set[int]:
     """Returns the IP version of each target, or 0 for a name."""
     versions = set[int]()
     for target in record.properties.get("target", "").replace(" ", "").split(","):
         try:
             versions.add(ip_address(target).version)
         except ValueError:
-            versions |= {0} if target and "$" not in target else set()
+            if target and "$" not in target:
+                versions.add(0)
     return versions
 
 
@@ -170,14 +171,18 @@ def _misspelled_annotation(key: str, at: FieldPath) -> Iterator[Finding]:
     kinds=[("types.kubefed.io", kind) for kind in ("FederatedService", "FederatedIngress")],
 )
 def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
-    """A cluster gets annotations only from its overrides. Those of the template show what the author means to give to
-    every cluster."""
+    """Finds a KubeFed Service or Ingress with which several clusters would publish the same record.
+
+    A cluster gets annotations only from its overrides. Those of the template show what the author
+    means to give to every cluster.
+    """
     template = value_at(obj, "spec.template") or {}
     clusters = value_at(obj, "spec.placement.clusters")
     published: list[Record] = []
     for index, entry in enumerate(value_at(obj, "spec.overrides") or ()):
         annotations: dict[str, str] = {}
         for override in entry.get("clusterOverrides") or ():
+            # An override is a JSON patch of all annotations, or of one, whose "/" is written "~1".
             parent, _path, key = override.get("path", "").partition("/metadata/annotations")
             if not parent and override.get("path") and override.get("op") != "remove":
                 annotations |= (
@@ -225,6 +230,7 @@ def _contested(record: Record) -> str:
 
 @lint_rule(DNS_RECORD, kinds=[("apps", "Deployment")])
 def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds flags with which external-dns changes nothing, or deletes the records of other clusters."""
     if "external-dns" not in str(value_at(deployment, "spec.template.spec.containers")):
         return
 

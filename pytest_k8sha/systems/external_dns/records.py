@@ -32,7 +32,11 @@ DEFAULT_TTL = 300
 
 @dataclass(frozen=True)
 class Record:
-    """``properties`` has the names of annotations without their prefix, such as ``ttl`` and ``aws-weight``."""
+    """A DNS record that an object asks for.
+
+    ``properties`` has the names of annotations without their prefix, such as ``ttl`` and
+    ``aws-weight``.
+    """
 
     name: str
     properties: dict[str, str]
@@ -43,10 +47,12 @@ class Record:
 
     @property
     def identifier(self) -> str:
+        """The set identifier, which tells apart the records of one name; empty if there is none."""
         return self.properties.get("set-identifier", "")
 
     @property
     def policies(self) -> list[str]:
+        """The routing policies that it sets, such as ``weight``."""
         return [
             policy
             for policy in POLICIES
@@ -106,6 +112,7 @@ def _host_names(obj: Object, properties: dict[str, str]) -> list[str]:
 
 
 def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
+    """Yields the records that a Service, an Ingress or a DNSEndpoint asks for."""
     if obj["kind"] != "DNSEndpoint":
         yield from annotated(obj, FieldPath(obj), prefixes)
         return
@@ -142,6 +149,7 @@ class Controller:
         return [value.strip("\"'") for value in values]
 
     def value(self, flag: str, default: str = "") -> str:
+        """Returns the last value of a flag. With ``envFrom``, one that is not set is unknown: ``$(envFrom)``."""
         unknown = "$(envFrom)" if self.container.spec.get("envFrom") else default
         return next(reversed(self.values(flag)), unknown)
 
@@ -159,6 +167,7 @@ class Controller:
 
     @property
     def domains(self) -> list[str]:
+        """The domains of ``--domain-filter``; empty if it manages all."""
         return [
             domain.strip(".").lower()
             for value in self.values("domain-filter")
@@ -166,7 +175,9 @@ class Controller:
         ]
 
     def has_address(self, obj: Object, record: Record) -> bool:
-        """False for a Service with only a cluster IP, which needs a flag or a target."""
+        """Returns whether there is an address to publish. A Service with only a cluster IP needs a
+        flag or a target.
+        """
         kind = value_at(obj, "spec.type") or "ClusterIP"
         address = value_at(obj, "spec.clusterIP")
         is_internal = obj["kind"] == "Service" and kind == "ClusterIP" and address != "None"
@@ -208,11 +219,13 @@ def contest(first: Record, second: Record) -> bool:
 
 
 def is_in(name: str, domain: str) -> bool:
+    """Returns whether a name is the domain, or is below it."""
     return f".{name}".endswith(f".{domain}")
 
 
 def controllers(scope: Scope) -> list[Controller]:
+    """Returns the containers that run external-dns, in workloads that have replicas."""
     containers = (container for pod in scope.pods for container in pod.containers if pod.replicas)
     candidates = (Controller(c) for c in containers if "external-dns" in c.image.rpartition("/")[2])
-    # Not the sidecar of a provider.
+    # The sidecar of a provider has a similar image, but no --source.
     return [controller for controller in candidates if controller.values("source")]

@@ -14,6 +14,7 @@ FLAGGER_CANARY = ("flagger.app", "Canary")
 
 
 def _scaled_to_zero(indexes: Indexes, workload: Workload) -> str:
+    """Explains why Flagger keeps a workload at 0 replicas; empty if it does not manage the workload."""
     primary = indexes.by_name.get(f"{workload}-primary")
     if primary is not None and owner_of(primary.obj).get("kind") == "Canary":
         return f"Flagger keeps it at 0 between releases, and {primary} serves the traffic"

@@ -20,7 +20,11 @@ _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQ
 
 
 def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
-    """The message of a failed condition may quote a substituted Secret, so only its reason is reported."""
+    """Finds an object that is suspended or not ready.
+
+    The message of a failed condition may quote a substituted Secret, so only its reason is
+    reported.
+    """
     ready = condition(obj, "Ready")
     if value_at(obj, "spec.suspend"):
         remedy = "once the reason for the suspension is gone, set spec.suspend: false; Flux then applies all changes"

@@ -22,6 +22,7 @@ _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}
 
 @lint_rule(NOT_PLACED, REJECTED, kinds=[(KUSTOMIZE, "Kustomization"), (HELM, "HelmRelease")])
 def release(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a dependency cycle, an invalid kubeConfig, and two Kustomizations that do the same in one cluster."""
     spec = obj.get("spec") or {}
     at = FieldPath(obj, ("spec",))
     if _depends_on_itself(obj, scope):
@@ -39,19 +40,22 @@ def release(obj: Object, scope: Scope) -> Iterator[Finding]:
 
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
-        twins = (
+        duplicates = (
             name
             for name, other in siblings.items()
             if name < name_of(obj) and _content(other) == _content(obj)
         )
-        twin = next(twins, "")
-        if twin:
-            message = f"it applies the same files to the same cluster as the Kustomization {twin}"
+        duplicate = next(duplicates, "")
+        if duplicate:
+            message = (
+                f"it applies the same files to the same cluster as the Kustomization {duplicate}"
+            )
             remedy = "name the kubeconfig of the cluster that it is meant for"
             yield NOT_PLACED.failed("same-cluster", at / "kubeConfig", message, remedy, "warning")
 
 
 def _content(obj: Object) -> Object:
+    """Returns the fields of a spec that decide what is applied where, and not when."""
     return {key: value for key, value in (obj.get("spec") or {}).items() if key not in _NOT_CONTENT}
 
 
@@ -61,14 +65,14 @@ def _depends_on_itself(obj: Object, scope: Scope) -> bool:
     while pending:
         current = pending.pop()
         for dependency in value_at(current, "spec.dependsOn") or []:
-            namespace, name = key = (
-                dependency.get("namespace") or current["metadata"]["namespace"],
-                dependency["name"],
-            )
-            if key not in visited and (
-                required := scope.by_name(group_of(obj), obj["kind"], namespace).get(name)
-            ):
-                visited.add(key)
+            namespace = dependency.get("namespace") or current["metadata"]["namespace"]
+            name = dependency["name"]
+            if (namespace, name) in visited:
+                continue
+
+            required = scope.by_name(group_of(obj), obj["kind"], namespace).get(name)
+            if required:
+                visited.add((namespace, name))
                 pending.append(required)
 
     return (obj["metadata"]["namespace"], name_of(obj)) in visited

@@ -20,11 +20,13 @@ from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 TEMPLATES = "templates.gatekeeper.sh", "ConstraintTemplate"
 _KIND = "spec.crd.spec.names.kind"
 _COMMENT = re.compile(r"^\s*#.*$", re.MULTILINE)
+# Such as "repo := input.parameters.repos[_]". The groups are the variable and the parameter.
 _PREFIX_LIST = re.compile(r"(\w+) *:?= *input\.parameters\.(\w+)\[_\]")
 
 
 @lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[TEMPLATES])
 def _template(template: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks a ConstraintTemplate, its Rego, and each of its constraints."""
     kind = value_at(template, _KIND)
     if not kind:
         return
@@ -35,8 +37,10 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
             "name-differs-from-kind", at, message, f"write {kind.lower()}"
         )
 
+    # The parameters that the Rego uses as lists of allowed image prefixes.
     prefix_lists: list[str] = []
     for index, target in enumerate(value_at(template, "spec.targets") or []):
+        # Remove the comments but keep their line breaks, so that line numbers stay right.
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
         at = FieldPath(template, ("spec", "targets", index, "rego"))
         yield from _rego_mistakes(rego, "".join(target.get("libs") or ()), at)
@@ -56,6 +60,7 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _rego_mistakes(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
+    """Finds a policy that skips init or ephemeral containers, and deprecated functions."""
     containers = re.search(r"spec\.containers\[", rego)
     missing = [
         field
@@ -162,7 +167,7 @@ def _uncovered_namespaces(kind: str, scope: Scope) -> set[str]:
 
 
 def _prefix_mistakes(constraint: Object, parameter: str) -> Iterator[Finding]:
-    """The template compares the start of each image name with the items of this parameter."""
+    """Finds the image prefixes in a parameter of a constraint that allow too much or too little."""
     for index, prefix in enumerate(
         (value_at(constraint, "spec.parameters") or {}).get(parameter) or []
     ):

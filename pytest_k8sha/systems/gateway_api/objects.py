@@ -82,7 +82,11 @@ class Reference:
 
     @classmethod
     def of(cls, ref: Object, source: Object, group: str, kind: str) -> Reference:
-        """``group`` and ``kind`` are the defaults of the field; the default namespace is that of ``source``."""
+        """Returns the target of a reference that the object ``source`` has.
+
+        ``group`` and ``kind`` are the defaults of the field; the default namespace is that of
+        ``source``.
+        """
         group = str(ref.get("group", group))
         namespace = str(ref.get("namespace") or namespace_of(source))
         return cls(
@@ -184,6 +188,7 @@ class GatewayObjects:
         return entry
 
     def find(self, target: Reference) -> Object | None:
+        """Returns the object; None if it does not exist. Raises `Inconclusive` if that cannot be known."""
         obj = self.index(target.group, target.kind).get(target.namespace, {}).get(target.name)
         if obj is None and not self._complete(target.kind, target.namespace):
             raise Inconclusive(
@@ -218,7 +223,7 @@ class GatewayObjects:
     def is_granted(self, source: Object, target: Reference) -> bool:
         """Whether ``source`` may refer to ``target``: in its own namespace, or by a ReferenceGrant in the target's."""
         origin = GROUP, source["kind"], namespace_of(source)
-        if target.namespace == origin[2]:
+        if target.namespace == namespace_of(source):
             return True
 
         for grant in self.index(GROUP, "ReferenceGrant").get(target.namespace, {}).values():
@@ -268,6 +273,7 @@ class GatewayObjects:
             *mapping(selector, "matchLabels"),
             *(e["key"] for e in mappings(selector or {}, "matchExpressions")),
         }
+        # The Namespace may be unreadable, so it is read only if its name is not enough.
         if keys - {NAME_LABEL}:
             labels |= mapping(
                 self.find(Reference("", "Namespace", "", namespace)), "metadata", "labels"
@@ -313,12 +319,11 @@ class GatewayObjects:
         for route in self.selected(*ROUTES):
             for ref in mappings(mapping(route, "spec"), "parentRefs"):
                 target = Reference.of(ref, route, GROUP, "Gateway")
+                if target.group != GROUP or target.kind not in PARENTS:
+                    continue
+
                 try:
-                    parent = (
-                        self.find(target)
-                        if target.group == GROUP and target.kind in PARENTS
-                        else None
-                    )
+                    parent = self.find(target)
                     if parent:
                         for listener in self.listeners(parent, ref):
                             if not self.refusal(listener, route):

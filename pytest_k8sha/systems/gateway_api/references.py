@@ -1,4 +1,4 @@
-"""The references of Gateway API routes and Gateways resolve, and their controller has not rejected them."""
+"""Checks that the references of Gateway API routes and Gateways resolve, and that their controller accepts them."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Findi
     """
     yield from gateways.unreadable(*ROUTES, *PARENTS)
     for route in gateways.selected(*ROUTES):
-        yield from _route(gateways, route, live=live)
+        yield from _check_route(gateways, route, live=live)
 
     listeners: dict[str, list[Listener]] = {}
     for listener in gateways.routes_by_listener:
@@ -101,14 +101,14 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Findi
         parent = group[0].parent
         names = ", ".join(listener.name for listener in group)
         yield from _Findings(parent).conclude(
-            _gateway(gateways, parent, group, live=live), f"listeners: {names}"
+            _check_gateway(gateways, parent, group, live=live), f"listeners: {names}"
         )
 
 
-def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[Finding]:
+def _check_route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[Finding]:
     """Checks the parents and backends of a route, and on a cluster (``live``) also its status."""
-    parents = list(_parents(gateways, route))
-    backends = list(_backends(gateways, route))
+    parents = list(_check_parents(gateways, route))
+    backends = list(_check_backends(gateways, route))
     results = [*parents, *backends]
 
     # A condition that only repeats one of these findings is not reported again.
@@ -125,7 +125,7 @@ def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[F
         is_in_spec = any(parent == ref and section in (None, name) for ref, name in current)
         # The entry of a parent that was removed from the spec may stay. A delegated route has no parentRefs.
         if is_in_spec or not current:
-            results += _conditions(route, status, str(parent), ignored)
+            results += _check_conditions(route, status, str(parent), ignored)
 
     backend_names = {str(ref.get("name")) for _, ref in _backend_refs(route)}
     names = ", ".join(sorted(backend_names)) or "no backend"
@@ -137,7 +137,8 @@ def _parent_key(ref: Object, route: Object) -> tuple[Reference, object]:
     return Reference.of(ref, route, GROUP, "Gateway"), ref.get("sectionName")
 
 
-def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
+def _check_parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
+    """Checks that each parent of a route exists and accepts it, and that a listener serves each host name."""
     findings = _Findings(route)
     refs = mappings(mapping(route, "spec"), "parentRefs")
     if not refs:
@@ -162,7 +163,7 @@ def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
                 remedy = "correct the name and namespace in parentRefs; the namespace defaults to that of the route"
                 code = f"missing-parent:{target.namespace}/{target.name}"
                 yield findings.failed(code, f"its parent {target} does not exist", remedy, field)
-            elif target.group:
+            elif target.group:  # a Service, the parent in a mesh, has no listeners
                 refusals = {
                     listener: gateways.refusal(listener, route)
                     for listener in gateways.listeners(parent, ref)
@@ -193,6 +194,7 @@ def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
 def _not_attached(
     findings: _Findings, target: Reference, ref: Object, refusals: dict[Listener, str], field: str
 ) -> Finding:
+    """Returns the failure of a route that no listener accepts. ``refusals`` has the reason of each."""
     criteria = " and ".join(f"{key} {ref[key]}" for key in ("sectionName", "port") if key in ref)
     location = "/".join(
         str(part) for part in (target.namespace, target.name, ref.get("sectionName")) if part
@@ -233,7 +235,8 @@ def _backend_refs(route: Object) -> Iterator[tuple[str, Object]]:
                     yield f"{path}.filters[{index}].requestMirror.backendRef", mirror
 
 
-def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
+def _check_backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
+    """Checks that each Service of a route exists, has the port, and may be referred to."""
     findings = _Findings(route)
     parents = mappings(mapping(route, "spec"), "parentRefs")
     # In a mesh, where the parent is a Service, a backend in another namespace needs no ReferenceGrant.
@@ -254,14 +257,16 @@ def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
                 yield findings.failed(code, f"its backend {target} does not exist", remedy, field)
                 continue
 
-            yield from _port(findings, service, ref.get("port"), field)
+            yield from _check_port(findings, service, ref.get("port"), field)
             if not mesh and not gateways.is_granted(route, target):
                 yield findings.missing_grant(gateways, target, field)
         except Inconclusive as error:
             yield findings.unknown(error.problem)
 
 
-def _port(findings: _Findings, service: Object, port: object, field: str) -> Iterator[Finding]:
+def _check_port(
+    findings: _Findings, service: Object, port: object, field: str
+) -> Iterator[Finding]:
     spec = mapping(service, "spec")
     protocol = "UDP" if findings.obj["kind"] == "UDPRoute" else "TCP"
     ports = [p.get("port") for p in mappings(spec, "ports") if p.get("protocol", "TCP") == protocol]
@@ -278,20 +283,21 @@ def _port(findings: _Findings, service: Object, port: object, field: str) -> Ite
     )
 
 
-def _gateway(
+def _check_gateway(
     gateways: GatewayObjects, parent: Object, listeners: list[Listener], *, live: bool
 ) -> Iterator[Finding]:
+    """Checks a Gateway or ListenerSet: its parent or class, its status, and the grants for its certificates."""
     findings = _Findings(parent)
     try:
         if parent["kind"] == "ListenerSet":
-            yield from _listener_set(gateways, parent)
+            yield from _check_listener_set(gateways, parent)
         elif live:
-            yield from _gateway_class(gateways, parent)
+            yield from _check_gateway_class(gateways, parent)
     except Inconclusive as error:
         yield findings.unknown(error.problem)
 
     if live:
-        yield from _conditions(parent, mapping(parent, "status"), "", set())
+        yield from _check_conditions(parent, mapping(parent, "status"), "", set())
 
     for listener in listeners:
         ignored = {"Programmed"}  # some controllers program a listener only when it has a route
@@ -308,10 +314,12 @@ def _gateway(
                 yield findings.unknown(error.problem)
 
         if live:
-            yield from _conditions(parent, listener.status, f"listener {listener.name}", ignored)
+            yield from _check_conditions(
+                parent, listener.status, f"listener {listener.name}", ignored
+            )
 
 
-def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Finding]:
+def _check_listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Finding]:
     findings = _Findings(listener_set)
     gateway = gateways.gateway_of(listener_set)
     if gateway is None:
@@ -330,7 +338,7 @@ def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Fi
         yield findings.in_this_namespace(gateways, finding)
 
 
-def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Finding]:
+def _check_gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Finding]:
     findings = _Findings(gateway)
     name = gateway["spec"].get("gatewayClassName")
     classes = gateways.index(GROUP, "GatewayClass").get("", {})
@@ -351,7 +359,9 @@ def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Findin
     yield findings.failed("missing-gateway-class", observation, remedy, "spec.gatewayClassName")
 
 
-def _conditions(obj: Object, status: Object, part: str, ignored: set[str]) -> Iterator[Finding]:
+def _check_conditions(
+    obj: Object, status: Object, part: str, ignored: set[str]
+) -> Iterator[Finding]:
     """The conditions that report a problem. ``part`` is the parent or listener that ``status`` is about."""
     findings = _Findings(obj)
     generation = obj["metadata"].get("generation", 0)

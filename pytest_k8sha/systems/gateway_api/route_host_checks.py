@@ -49,6 +49,7 @@ class _HostTest:
     other: Tenant
 
     def manifest(self, tenant: Tenant, host: str, parent: Object = NO_GATEWAY) -> Object:
+        """Returns a route or ListenerSet in a tenant's namespace for a host; for all hosts if that is empty."""
         spec: Object
         if self.kind.kind == "ListenerSet":
             listener = {
@@ -88,15 +89,10 @@ class _HostTest:
             return None
 
         route = self.manifest(tenant, host)
-        listener = next(
-            (
-                candidate
-                for candidate in self.listeners()
-                if not self.gateways.refusal(candidate, route)
-            ),
-            None,
-        )
-        if listener is None:
+        for listener in self.listeners():
+            if not self.gateways.refusal(listener, route):
+                break
+        else:
             return None
 
         kind = listener.parent["kind"]
@@ -153,13 +149,17 @@ class _HostTest:
                 f"for *.{parent_domain}, which includes the other tenant's domain",
                 f"*.{parent_domain}",
             )
-        # later versions require host names.
+        # After v1alpha2, a TLSRoute must have host names.
         if self.kind.kind != "TLSRoute" or self.kind.version == "v1alpha2":
             yield "without a host name", ""
 
 
 def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -> None:
-    """Tries each kind that has host names and that the cluster serves. Only dry runs name a real Gateway."""
+    """Checks that ``tenant`` cannot serve a host of ``other`` through the Gateway API.
+
+    Tries each kind that has host names and that the cluster serves. Only dry runs name a real
+    Gateway.
+    """
     lists = {k.kind: k for k in cluster.client.discovery.preferred if k.group == GROUP}
 
     def objects(group: str, kind: str) -> list[Object]:
@@ -177,6 +177,7 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
 
 
 def _judge_kind(judge: Judge, test: _HostTest) -> None:
+    """Passes if no listener would accept the tenant's object; otherwise admission must deny each attempt."""
     tenant = test.tenant
     kind = test.kind
     routes = f"{tenant.namespace}: {kind.plural}"
@@ -207,7 +208,8 @@ def _judge_kind(judge: Judge, test: _HostTest) -> None:
     created: list[Object] = []
     try:
         created.append(resource.create(test.manifest(test.other, foreign_host)))
-        created.append(resource.create(test.manifest(tenant, own_host)))
+        own_object = resource.create(test.manifest(tenant, own_host))
+        created.append(own_object)
 
         def attempts(host: str, parent: Object) -> Iterator[Attempt]:
             body = test.manifest(tenant, host, parent)
@@ -220,7 +222,7 @@ def _judge_kind(judge: Judge, test: _HostTest) -> None:
                 # The patch must remove the host names that the route has.
                 spec = {**spec, "hostnames": None}
 
-            path = kind.path(tenant.namespace, created[1]["metadata"]["name"])
+            path = kind.path(tenant.namespace, own_object["metadata"]["name"])
             yield replace(
                 create, what=f"update {kind.kind}", method="PATCH", path=path, body={"spec": spec}
             )

@@ -1,4 +1,9 @@
-"""Recognizes the objects that Argo CD and Flux apply."""
+"""Recognizes the objects that Argo CD and Flux apply, and predicts what each tool does with a change.
+
+Both take options from an object's annotations, and from the Application or Kustomization that owns
+it. `_argo_options` and `_flux_options` copy the owner's options into the annotations of a manifest,
+so that the other functions need to read only those.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +33,12 @@ def _annotated(obj: Mapping[str, Any], key: str, value: str) -> Mapping[str, Any
 
 
 def _application(obj: Mapping[str, Any]) -> str:
-    """The tracking id is ``APPLICATION:GROUP/KIND:NAMESPACE/NAME``. Argo CD ignores one that was copied from another
-    object. Most charts set ``app.kubernetes.io/instance``, so that label counts only if Argo CD wrote to the object."""
+    """Names the Application that manages an object; empty if there is none.
+
+    The tracking id is ``APPLICATION:GROUP/KIND:NAMESPACE/NAME``. Argo CD ignores one that was
+    copied from another object. Most charts set ``app.kubernetes.io/instance``, so that label counts
+    only if Argo CD wrote to the object.
+    """
     application, _, target = (
         annotations_of(obj).get("argocd.argoproj.io/tracking-id", "").partition(":")
     )
@@ -60,7 +69,10 @@ def _sync_options(obj: Mapping[str, Any]) -> set[str]:
 def _argo_options(
     manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
 ) -> Mapping[str, Any]:
-    """An Application cannot set ``Force``. By default, each sync deletes a hook before it creates it."""
+    """Returns the manifest with all sync options that apply to it, including those of its Application.
+
+    An Application cannot set ``Force``. By default, each sync deletes a hook before it creates it.
+    """
     options = _sync_options(manifest) | _sync_options(live)
     name = _application(live).rpartition(" ")[2]
     for application in objects("argoproj.io", "Application"):
@@ -86,9 +98,9 @@ def _argo_options(
         annotations_of(manifest).get(f"{tool}/hook-delete-policy")
         for tool in ("argocd.argoproj.io", "helm.sh")
     ]
-    deletes_first = not any(policies) or "beforehookcreation" in str(policies).lower().replace(
-        "-", ""
-    )
+    # Argo CD writes BeforeHookCreation, and Helm before-hook-creation.
+    normalized = str(policies).lower().replace("-", "")
+    deletes_first = not any(policies) or "beforehookcreation" in normalized
     if name and _argo_hook(manifest) and deletes_first:
         options = {"Force=true", "Replace=true"}
 
@@ -107,7 +119,10 @@ def _argo_hook(obj: Mapping[str, Any]) -> bool:
 
 
 def _argo_keeps(obj: Mapping[str, Any]) -> bool:
-    """Argo CD does not track the CRDs that it applies, and so never prunes them."""
+    """Returns whether Argo CD keeps an object that was removed from Git.
+
+    Argo CD does not track the CRDs that it applies, and so never prunes them.
+    """
     is_untracked = (
         obj["kind"] == "CustomResourceDefinition" and _argo_wrote(obj) and not _application(obj)
     )
@@ -115,12 +130,16 @@ def _argo_keeps(obj: Mapping[str, Any]) -> bool:
 
 
 def _argo_replaces(manifest: Mapping[str, Any]) -> bool:
-    """``Replace=true`` alone is an update."""
+    """Returns whether each sync deletes the object and creates it again.
+
+    ``Replace=true`` alone is an update.
+    """
     is_exempt = manifest["kind"] in {"Namespace", "CustomResourceDefinition"}
     return {"Force=true", "Replace=true"} <= _sync_options(manifest) and not is_exempt
 
 
 def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
+    """Returns whether Argo CD recreates the object when the API server rejects an update."""
     options = _sync_options(manifest)
     return "Force=true" in options and "ServerSideApply=true" not in options
 
@@ -136,6 +155,7 @@ def _flux_has(obj: Mapping[str, Any], *settings: str) -> bool:
 
 
 def _flux_source(obj: Mapping[str, Any]) -> str:
+    """Names the HelmRelease or Kustomization that manages an object; empty if there is none."""
     labels = labels_of(obj)
     is_paused = _flux_has(obj, "reconcile=disabled")
     for controller, kind in (("helm", "HelmRelease"), ("kustomize", "Kustomization")):
@@ -154,15 +174,18 @@ def _flux_patch_field(obj: Mapping[str, Any]) -> str:
 
 
 def _is_helm(obj: Mapping[str, Any]) -> bool:
-    """helm-controller ignores the annotations of kustomize-controller."""
+    """Returns whether a HelmRelease manages the object.
+
+    helm-controller ignores the annotations of kustomize-controller.
+    """
     return "helm.toolkit.fluxcd.io/name" in labels_of(obj)
 
 
 def _flux_keeps(obj: Mapping[str, Any]) -> bool:
+    """Returns whether Flux keeps an object that was removed from Git."""
     if _is_helm(obj):  # the CRDs in a chart's crds/ are not part of its release
-        return obj[
-            "kind"
-        ] == "CustomResourceDefinition" and "meta.helm.sh/release-name" not in annotations_of(obj)
+        is_crd = obj["kind"] == "CustomResourceDefinition"
+        return is_crd and "meta.helm.sh/release-name" not in annotations_of(obj)
     return _flux_has(obj, "prune=disabled", *_FLUX_IGNORES)
 
 
@@ -176,6 +199,7 @@ def _flux_skips(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
 def _flux_options(
     manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
 ) -> Mapping[str, Any]:
+    """Returns the manifest with the ``prune`` and ``force`` settings of its Kustomization as annotations."""
     for obj in objects(_KUSTOMIZE, "Kustomization"):
         if all(
             labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key]

@@ -14,6 +14,7 @@ BOOTSTRAP = "flux-system"
 
 
 def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
+    """Returns what a Kustomization of Flux deploys, with the variables that it substitutes."""
     spec = obj["spec"]
     variables = None
     namespace = str(spec.get("targetNamespace") or "")
@@ -32,6 +33,7 @@ def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
 
 
 def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
+    """Returns what a HelmRelease deploys. It has a path only if its chart is in this repository."""
     spec = obj["spec"]
     name = obj["metadata"]["name"]
     namespace = str(spec.get("targetNamespace") or obj["metadata"]["namespace"])
@@ -93,6 +95,7 @@ def _application(obj: dict[str, Any], _: Objects) -> Release:
 
 
 def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:
+    """Returns the kustomize settings of a spec. ``other`` is one more key, which only this tool's spec supports."""
     overlay = {
         key: spec[key]
         for key in ("namespace", "namePrefix", "nameSuffix", "patches", other)

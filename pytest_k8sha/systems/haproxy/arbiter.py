@@ -40,7 +40,11 @@ class Memory:
 
     @classmethod
     def load(cls, path: Path, names: Collection[str]) -> Memory:
-        """``names`` are the members. Raises `UsageError` if the file does not name one of them as active."""
+        """Reads the state from a file; without a file, no member is active yet.
+
+        Raises `UsageError` if the file is not valid, or if its active member is not among
+        ``names``.
+        """
         if not path.exists():
             return cls()
 
@@ -72,9 +76,12 @@ class Health:
 
 
 class Arbiter:
-    """``names`` are the members, the preferred one first. Not thread-safe: the caller holds a lock.
+    """Grants the write lease, and decides when a failover is due and to which member.
 
-    ``keep`` persists the state. Its exceptions propagate from `grant`, `open` and `drain`, which then change nothing.
+    ``names`` are the members, the preferred one first. Not thread-safe: the caller holds a lock.
+
+    ``keep`` persists the state. Its exceptions propagate from `grant`, `open` and `drain`, which
+    then change nothing.
     """
 
     def __init__(
@@ -93,8 +100,8 @@ class Arbiter:
         self.handing = False
         """True during a handover, when no member gets the write lease."""
         # Just before a restart, a lease may have been granted or a failover may have happened.
-        self._granted = now if memory.active else -math.inf
-        self._moved = now if memory.failovers else -math.inf
+        self._granted_at = now if memory.active else -math.inf
+        self._failed_over_at = now if memory.failovers else -math.inf
         self.word = secrets.token_hex(4)
         """A nonce that is sent with each response to the active member, and must come back in its next request."""
 
@@ -104,13 +111,12 @@ class Arbiter:
         if not problem and name == self.memory.active and not self.handing and now > self.free_at:
             problem = "it no longer renews its write lease"
         if problem:
-            health.failures = health.failures + 1
+            health.failures += 1
             health.well_since = None
         else:
-            health.failures, health.well_since = (
-                0,
-                now if health.well_since is None else health.well_since,
-            )
+            health.failures = 0
+            if health.well_since is None:
+                health.well_since = now
 
         health.problem = problem
 
@@ -127,15 +133,16 @@ class Arbiter:
             return False
 
         eligible = self.names if nonce == self.word else self.memory.level
-        self._remember(level=sorted(set(level) & set(eligible)) if term == self.memory.term else [])
-        self._granted = now
+        in_sync = sorted(set(level) & set(eligible)) if term == self.memory.term else []
+        self._remember(level=in_sync)
+        self._granted_at = now
         self.word = secrets.token_hex(4)
         return True
 
     @property
     def free_at(self) -> float:
         """When the write lease expires, unless it is renewed."""
-        return self._granted + self.rules.lease * DRIFT
+        return self._granted_at + self.rules.lease * DRIFT
 
     def objection(self, to: str, *, force: bool = False) -> str:
         """Returns why a member may not take over; empty if it may. With ``force`` it may be missing writes."""
@@ -149,14 +156,11 @@ class Arbiter:
 
     def next_leader(self, without: str = "") -> str:
         """Returns the most preferred member that may take over; empty if there is none."""
-        return next(
-            (
-                n
-                for n in self.names
-                if n not in {without, *self.memory.drained} and not self.objection(n)
-            ),
-            "",
-        )
+        excluded = {without, *self.memory.drained}
+        for name in self.names:
+            if name not in excluded and not self.objection(name):
+                return name
+        return ""
 
     def unfit(self) -> str:
         """Returns why no standby may take over from the active member; empty if one may."""
@@ -182,7 +186,7 @@ class Arbiter:
         )
         if active and self.memory.failovers >= self.rules.failovers:
             return "", f"{lost}; after {self.memory.failovers} failovers an operator must intervene"
-        if now < self._moved + self.rules.cooldown:
+        if now < self._failed_over_at + self.rules.cooldown:
             cooldown = self.rules.cooldown
             return (
                 "",
@@ -190,6 +194,7 @@ class Arbiter:
             )
 
         successor = self.next_leader(without=active)
+        # At the first start, wait for the more preferred members until they count as down.
         preferred = self.names[: self.names.index(successor)] if successor and not active else []
         if any(self.health[name].failures < self.rules.failures for name in preferred):
             return "", f"{lost} yet; {preferred[0]} may still be starting"
@@ -200,7 +205,7 @@ class Arbiter:
         """Whether an automatic failover may follow now."""
         return (
             self.memory.failovers < self.rules.failovers
-            and now >= self._moved + self.rules.cooldown
+            and now >= self._failed_over_at + self.rules.cooldown
         )
 
     def too_soon(self, to: str, now: float) -> str:
@@ -235,9 +240,9 @@ class Arbiter:
 
         self._remember(**changes)
         if to != memory.active:
-            self._granted = now  # it has one lease period to acquire the lease
+            self._granted_at = now  # it has one lease period to acquire the lease
         if automatic or ordered:
-            self._moved = now if automatic else -math.inf
+            self._failed_over_at = now if automatic else -math.inf
 
         self.handing = False
 

@@ -1,4 +1,9 @@
-"""Parses haproxy.cfg into sections."""
+"""Parses haproxy.cfg into sections.
+
+A section starts with a keyword such as ``backend``, and has one setting on each line. A proxy
+(``frontend``, ``backend`` or ``listen``) inherits the settings of the last ``defaults`` section
+before it, or of the one that it names with ``from``.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +40,13 @@ _MILLISECONDS = {
 
 @dataclass(frozen=True)
 class Line:
-    """``number`` counts from 0."""
+    """A line without its comment, split into words. ``number`` counts from 0."""
 
     number: int
     arguments: tuple[str, ...]
 
     def argument(self, index: int) -> str:
+        """Returns the word at an index, where 0 is the keyword; empty if the line is shorter."""
         if index < len(self.arguments):
             return self.arguments[index]
         return ""
@@ -48,7 +54,11 @@ class Line:
 
 @dataclass
 class Section:
-    """``kind`` is empty for the lines before the first section. A proxy inherits the settings of its ``defaults``."""
+    """A section of the file: its header, such as ``backend api``, and its lines.
+
+    ``kind`` is empty for the lines before the first section. A proxy inherits the settings of its
+    ``defaults``.
+    """
 
     kind: str
     header: Line
@@ -77,6 +87,7 @@ class Section:
             uncached.append(section)
             section = section.defaults
 
+        # From the outermost defaults to this section, each overrides the value that it inherits.
         value: T | None = None
         for each in (section, *reversed(uncached)):
             if key not in each.cache:
@@ -87,6 +98,7 @@ class Section:
         return value
 
     def last(self, *keywords: str) -> Line | None:
+        """Returns the line with these keywords that applies: the last one, own or inherited."""
         return self.setting(
             keywords, lambda line: line if line.arguments[: len(keywords)] == keywords else None
         )
@@ -105,6 +117,7 @@ class Section:
                 None,
             )
 
+        # The options follow "server NAME ADDRESS".
         explicit = state(server.arguments[3:])
         if explicit is not None:
             return explicit
@@ -130,12 +143,16 @@ class Section:
 
 
 def parse(text: str) -> list[Section]:
-    """Also accepts a colon after the keyword of a section, which HAProxy does not."""
+    """Returns the sections of a file. The first one holds the lines before any header.
+
+    Also accepts a colon after the keyword of a section, which HAProxy does not.
+    """
     sections = [Section("", Line(0, ()))]
     defaults: Section | None = None
     named_defaults: dict[str, Section] = {}
     for number, content in enumerate(text.split("\n")):
-        line = Line(number, tuple(re.split(r"(?<!\\)#", content, maxsplit=1)[0].split()))
+        uncommented = re.split(r"(?<!\\)#", content, maxsplit=1)[0]  # an escaped # is no comment
+        line = Line(number, tuple(uncommented.split()))
         kind = line.argument(0).removesuffix(":")
         if kind in SECTIONS:
             inherited = defaults if kind in PROXIES - {"defaults"} else None

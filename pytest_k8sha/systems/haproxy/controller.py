@@ -48,12 +48,12 @@ class Gatekeeper:
         self._on_event = tell
         self._folder = folder
         self._file = folder / "gate.json"
-        self._secret = credentials(self.rules, base)
+        self._auth_headers = credentials(self.rules, base)
         memory = Memory.load(self._file, plan.names)
         self._arbiter = Arbiter(plan.names, self.rules, memory, clock.now(), self._keep)
         self._lock = threading.RLock()
         """Guards the arbiter."""
-        self._moving = threading.Lock()
+        self._handover_lock = threading.Lock()
         """Allows one handover at a time."""
         self._socket = base / self.rules.socket if self.rules.socket else None
         self._program: processes.Program | None = None
@@ -79,11 +79,11 @@ class Gatekeeper:
             target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True
         ).start()
         try:
-            self._traffic()
+            self._ensure_proxy()
             with ThreadPoolExecutor(len(self.plan.names)) as pool:
                 while not stopped.is_set():
                     round_ = clock.Deadline(self.rules.every)
-                    self._round(pool)
+                    self._run_round(pool)
                     stopped.wait(round_.left)
         finally:
             server.shutdown()
@@ -91,7 +91,7 @@ class Gatekeeper:
             if self._program is not None:
                 self._program.end(2.0)
 
-    def _traffic(self) -> None:
+    def _ensure_proxy(self) -> None:
         """Starts HAProxy, or restarts it if it has exited."""
         if self._socket is not None:
             self._proxy = haproxy.Runtime(self._socket)
@@ -103,18 +103,19 @@ class Gatekeeper:
             )
             self._applied = None
 
-    def _round(self, pool: ThreadPoolExecutor) -> None:
+    def _run_round(self, pool: ThreadPoolExecutor) -> None:
+        """Checks the health of every member once, fails over if that is due, and updates the routing."""
         names = self.plan.names
-        problems = dict(zip(names, pool.map(self._problem, names), strict=True))
+        problems = dict(zip(names, pool.map(self._check_health, names), strict=True))
         with self._lock:
             for name, problem in problems.items():
                 self._arbiter.record_health(name, problem, clock.now())
 
-        if not self._moving.acquire(blocking=False):
+        if not self._handover_lock.acquire(blocking=False):
             return  # an operator's command is in progress
 
         try:
-            self._traffic()
+            self._ensure_proxy()
             with self._lock:
                 to, why = self._arbiter.due(clock.now())
 
@@ -125,13 +126,13 @@ class Gatekeeper:
             if to:
                 self._hand_over(to, ordered=False)
             else:
-                self._lead()
+                self._route_to_active()
         except (K8shaError, OSError) as error:  # reported, and retried in the next round
             self._on_event(str(error))
         finally:
-            self._moving.release()
+            self._handover_lock.release()
 
-    def _problem(self, name: str) -> str:
+    def _check_health(self, name: str) -> str:
         """Runs a member's health check; returns the problem, or an empty string. A nonce in the URL must be echoed,
         which rules out a cached response."""
         nonce = secrets.token_hex(8)
@@ -150,8 +151,8 @@ class Gatekeeper:
         return ""
 
     def _hand_over(self, to: str, *, ordered: bool, force: bool = False) -> None:
-        """Makes ``to`` active. The caller holds ``_moving``. On `SwitchRefused` the old member stays active."""
-        problem = self._problem(to)  # a fresh check, not that of the last round
+        """Makes ``to`` active. The caller holds ``_handover_lock``. On `SwitchRefused` the old member stays active."""
+        problem = self._check_health(to)  # a fresh check, not that of the last round
         arbiter = self._arbiter
         with self._lock:
             arbiter.record_health(to, problem, clock.now())
@@ -164,24 +165,24 @@ class Gatekeeper:
 
         try:
             if old != to:
-                self._steer("", dict.fromkeys(self.plan.names, 0))
-                self._end(old)
+                self._route("", dict.fromkeys(self.plan.names, 0))
+                self._wait_for_lease_end(old)
             with self._lock:
                 arbiter.open(to, clock.now(), ordered=ordered)
         except BaseException:
             arbiter.handing = False
             with suppress(K8shaError):
-                self._lead()  # the old member stays active
+                self._route_to_active()  # the old member stays active
             raise
 
-        self._right(to, "yes", _NOTIFY_TIMEOUT)
-        self._lead()
+        self._notify_member(to, "yes", _NOTIFY_TIMEOUT)
+        self._route_to_active()
         self._on_event(f"{to} is active{', as requested' if ordered else ''}")
 
-    def _end(self, old: str) -> None:
+    def _wait_for_lease_end(self, old: str) -> None:
         """Waits until the old writer can no longer acknowledge writes."""
         while old and (left := self._arbiter.free_at - clock.now()) > 0:
-            if self._right(old, "no", left):
+            if self._notify_member(old, "no", left):
                 return
             clock.pause(min(0.1, left))
 
@@ -195,39 +196,39 @@ class Gatekeeper:
             remedy = "free up disk space, or choose another folder with --state"
             raise EnvironmentFailure(problem, remedy=remedy) from error
 
-    def _right(self, name: str, held: str, timeout: float) -> bool:
+    def _notify_member(self, name: str, held: str, timeout: float) -> bool:
         """Tells a member to release or acquire the write lease. Returns whether it confirmed."""
         url = self.plan.members[name].right
         if url is None:
             return False
 
         with suppress(*http_request.FAILURES):
-            return (
-                http_request.ask(
-                    "POST", f"{url}?held={held}", timeout=timeout, headers=self._secret
-                ).status
-                == 200
+            reply = http_request.ask(
+                "POST", f"{url}?held={held}", timeout=timeout, headers=self._auth_headers
             )
+            return reply.status == 200
         return False
 
-    def _lead(self) -> None:
+    def _route_to_active(self) -> None:
         with self._lock:
             active = self._arbiter.memory.active
             shares = self._arbiter.shares(
                 {name: member.weight for name, member in self.plan.members.items()}
             )
-        self._steer(active, shares)
+        self._route(active, shares)
 
-    def _steer(self, writer: str, shares: dict[str, int]) -> None:
+    def _route(self, writer: str, shares: dict[str, int]) -> None:
+        """Tells HAProxy which member gets the writes and how to share the reads, if that has changed."""
         if self._applied != (writer, shares):
             if self._proxy is None:
                 raise EnvironmentFailure("HAProxy has not been started yet")
-            self._applied = None
+            self._applied = None  # if the command fails, the next round sends it again
             self._proxy.lead(writer, shares)
             self._applied = writer, shares
 
     def _answer(self, request: Request) -> Response:
-        authorization = self._secret.get("Authorization", "")
+        """Handles a request to the control address, from an operator or a member."""
+        authorization = self._auth_headers.get("Authorization", "")
         if authorization and not hmac.compare_digest(
             request.headers.get("Authorization") or "", authorization
         ):
@@ -242,9 +243,9 @@ class Gatekeeper:
                 case "GET", "/status":
                     return Response(body=self._status())
                 case "POST", "/lease":
-                    return self._lease(json.loads(request.body))
+                    return self._answer_lease_request(json.loads(request.body))
                 case "POST", "/switch" if member:
-                    with self._moving:
+                    with self._handover_lock:
                         self._hand_over(
                             member, ordered=True, force=request.query.get("force") == "yes"
                         )
@@ -263,7 +264,7 @@ class Gatekeeper:
             return Response(500, f"{type(error).__name__}: {error}")
         return Response(body=self._status())
 
-    def _lease(self, request: dict[str, object]) -> Response:
+    def _answer_lease_request(self, request: dict[str, object]) -> Response:
         member = str(request["member"])
         term = int(str(request["term"]))
         level = request["level"]
@@ -277,7 +278,8 @@ class Gatekeeper:
             return Response(200 if granted else 409, lease)
 
     def _drain(self, member: str) -> None:
-        with self._moving:
+        """Takes a member out of service. If it is active, another member takes over first."""
+        with self._handover_lock:
             with self._lock:
                 successor = self._arbiter.next_leader(without=member)
                 active = self._arbiter.memory.active
@@ -289,16 +291,17 @@ class Gatekeeper:
 
             with self._lock:
                 self._arbiter.drain(member)
-            self._lead()
+            self._route_to_active()
 
     def _failback(self) -> None:
+        """Hands over to the preferred member, if it has been healthy for long enough."""
         first = self.plan.names[0]
         with self._lock:
             reason = self._arbiter.too_soon(first, clock.now())
             if reason:
                 raise SwitchRefused(reason)
 
-        with self._moving:
+        with self._handover_lock:
             self._hand_over(first, ordered=True)
 
     def _status(self) -> dict[str, object]:

@@ -1,10 +1,17 @@
-"""The rules of ``k8sha lint`` for haproxy.cfg. Those for health checks and timeouts apply to the Kubernetes API."""
+"""The rules of ``k8sha lint`` for haproxy.cfg.
+
+They find three kinds of mistake:
+
+- A file with which HAProxy does not start (`SYNTAX`).
+- A statistics page on the network with a common password (`PASSWORD`).
+- Health checks and timeouts that do not suit the Kubernetes API (`BACKENDS`). These apply only to
+  a backend that has a server on port 6443.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -35,11 +42,15 @@ CHECK_TYPES = ("httpchk", "tcp-check", "ssl-hello-chk", "external-check")
 CLIENT_PING = 30.0
 """Seconds after which client-go sends a ping on an idle connection."""
 LONG_IDLE = 300.0
+"""An idle timeout of at least this many seconds is not reported."""
 LISTED_BACKENDS = 20
+"""The most backends that a remedy names."""
+_COMPUTED_NAME = re.compile(r"[%$\"']")
+"""Finds a backend name that is not literal, such as ``%[req.hdr(host)]`` or ``"${BACKEND}"``."""
 _TLS_OPTIONS = frozenset({"ssl", "check-ssl", "port"})
 """A health check with one of these uses TLS, or a port that may not need it."""
 _LOCAL_ADDRESSES = ("127.", "localhost", "/", "unix@", "::1", "[::1]")
-_HEALTH_CHECK = (
+_HEALTH_CHECK_REMEDY = (
     "first make sure that /readyz returns 200 without credentials, which k3s and RKE2 refuse by default; then "
     "make `option httpchk GET /readyz` the only check, and give each server `check check-ssl verify none`"
 )
@@ -48,71 +59,70 @@ _HEALTH_CHECK = (
 _FORMAT = TextFormat(
     program="HAProxy",
     names=re.compile(r"haproxy[\w.-]*\.cfg"),
+    # A line such as "frontend kubernetes".
     content=re.compile(r"(?m)^(?:frontend|listen) [A-Za-z][\w.-]*:?[ \t\r]*$"),
+    # The keyword of a section at the start of a line, such as "defaults" or "backend:".
     section=re.compile(rf"(?m)^[ \t]*(?:{'|'.join(sorted(config.SECTIONS))}):?(?![^\s#])"),
 )
 
 
 @lint_rule(SYNTAX, BACKENDS, PASSWORD, files=_FORMAT)
 def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
+    """Checks all files together, because one file may use a backend that another defines."""
     parsed = {file: config.parse(file.text) for file in files}
-    all_backends = {
-        s.name for sections in parsed.values() for s in sections if s.kind in {"backend", "listen"}
-    }
+    all_backends: set[str] = set()
+    for sections in parsed.values():
+        all_backends.update(_backends_by_name(sections))
     for file, sections in parsed.items():
         # A file without these sections is a fragment, whose defaults and backends may be in another file.
         is_complete = any(section.kind in {"global", "defaults"} for section in sections)
-        backends = {s.name: s for s in sections if s.kind in {"backend", "listen"}}
-        yield from _syntax(file, sections)
-        yield from _statistics(file, sections)
+        backends = _backends_by_name(sections)
+        yield from _syntax_mistakes(file, sections)
+        yield from _weak_statistics_passwords(file, sections)
         if not is_complete:
             continue
 
-        frontends: dict[str, list[Section]] = {}
+        frontends: dict[str, list[Section]] = {}  # by the name of their default backend
         for section in sections:
-            yield from _references(file, section, backends, all_backends)
+            yield from _backend_reference_mistakes(file, section, backends, all_backends)
             line = section.last("default_backend")
             if line:
                 frontends.setdefault(line.argument(1), []).append(section)
 
         for name, backend in backends.items():
             if any(server.argument(2).endswith(API_PORT) for server in backend.declared("server")):
-                yield from _api_health(file, backend)
-                yield from _api_timeouts(file, backend, frontends.get(name, []))
+                yield from _api_health_mistakes(file, backend)
+                yield from _api_timeout_mistakes(file, backend, frontends.get(name, []))
 
 
-def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
-    if sections[1:]:
-        for line in sections[0].lines[:1]:
-            message = "HAProxy does not start, because this line is before the first section"
-            yield SYNTAX.failed(
-                "outside-section", file.at_line(line.number), message, "move it into a section"
-            )
+def _backends_by_name(sections: Sequence[Section]) -> dict[str, Section]:
+    """Returns the backends of a file. A ``listen`` section is both a frontend and a backend."""
+    return {section.name: section for section in sections if section.kind in {"backend", "listen"}}
 
+
+def _syntax_mistakes(file: TextFile, parsed: Sequence[Section]) -> Iterator[Finding]:
+    """Finds the mistakes in the form of a file with which HAProxy does not start."""
+    preamble, *sections = parsed
+    if not sections:
+        return
+
+    if preamble.lines:
+        at = file.at_line(preamble.lines[0].number)
+        message = "HAProxy does not start, because this line is before the first section"
+        yield SYNTAX.failed("outside-section", at, message, "move it into a section")
+
+    # The branches of an .if may each define a server of the same name.
     has_conditions = ".if" in file.text
-    for section in sections[1:]:
+    for section in sections:
         if section.header.argument(0).endswith(":"):
             message = f"HAProxy does not start: `{section.kind}:` is YAML, and not the keyword of a section"
             remedy = "remove the colon from each section header, and keep the configuration in its own file"
             yield SYNTAX.failed("yaml-syntax", file.at_line(section.header.number), message, remedy)
 
-        names = set()
         if section.kind != "peers" and not has_conditions:
-            for server in section.declared("server"):
-                name = server.argument(1)
-                if name in names and "id" not in server.arguments:
-                    message = (
-                        f"HAProxy does not start, because {section} has two servers called {name}"
-                    )
-                    yield SYNTAX.failed(
-                        "duplicate-server",
-                        file.at_line(server.number),
-                        message,
-                        "rename one of them",
-                    )
-                names.add(name)
+            yield from _duplicate_servers(file, section)
 
-    if sections[1:] and not file.text.endswith("\n"):
+    if not file.text.endswith("\n"):
         message = "HAProxy 2.3 and later do not start, because the last line has no line break"
         remedy = "end the file with a line break; in YAML, write | instead of |-"
         yield SYNTAX.failed(
@@ -120,41 +130,56 @@ def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
         )
 
 
-def _references(
+def _duplicate_servers(file: TextFile, section: Section) -> Iterator[Finding]:
+    """Finds the servers that repeat the name of an earlier one, and have no ``id`` of their own."""
+    names = set()
+    for server in section.declared("server"):
+        name = server.argument(1)
+        if name in names and "id" not in server.arguments:
+            at = file.at_line(server.number)
+            message = f"HAProxy does not start, because {section} has two servers called {name}"
+            yield SYNTAX.failed("duplicate-server", at, message, "rename one of them")
+        names.add(name)
+
+
+def _backend_reference_mistakes(
     file: TextFile, section: Section, backends: dict[str, Section], all_backends: set[str]
 ) -> Iterator[Finding]:
-    if section.kind in {"frontend", "listen"}:
-        for line in section.lines:
-            name = line.argument(1)
-            mistake = partial(SYNTAX.failed, at=file.at_line(line.number))
-            if line.argument(0) not in {"default_backend", "use_backend"} or re.search(
-                r"[%$\"']", name
-            ):
-                continue
+    """Checks that the backends that a frontend uses exist, and have a mode that it can use.
 
-            if name not in all_backends:
-                has_colon = f"{name}:" in backends
-                reason = (
-                    f"the colon is part of the name `{name}:`"
-                    if has_colon
-                    else "there is no such backend"
-                )
-                listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (
-                    ", …" if len(backends) > LISTED_BACKENDS else ""
-                )
-                message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
-                remedy = (
-                    "remove the colon"
-                    if has_colon
-                    else f"define it, or use one of: {listed or 'none'}"
-                )
-                yield mistake("unknown-backend", message=message, remedy=remedy)
-            elif name in backends and (section.mode, backends[name].mode) == ("http", "tcp"):
-                message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
-                yield mistake("mode-mismatch", message=message, remedy="give both the same mode")
+    ``backends`` are those of this file, and ``all_backends`` the names in all files.
+    """
+    if section.kind not in {"frontend", "listen"}:
+        return
+
+    for line in section.lines:
+        name = line.argument(1)
+        uses_backend = line.argument(0) in {"default_backend", "use_backend"}
+        if not uses_backend or _COMPUTED_NAME.search(name):
+            continue
+
+        at = file.at_line(line.number)
+        if name not in all_backends:
+            reason, remedy = _explain_unknown_backend(name, backends)
+            message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
+            yield SYNTAX.failed("unknown-backend", at, message, remedy)
+        elif name in backends and section.mode == "http" and backends[name].mode == "tcp":
+            message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
+            yield SYNTAX.failed("mode-mismatch", at, message, "give both the same mode")
 
 
-def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
+def _explain_unknown_backend(name: str, backends: dict[str, Section]) -> tuple[str, str]:
+    """Returns why no backend has this name, and the remedy."""
+    if f"{name}:" in backends:  # the header is written as in YAML: "backend api:"
+        return f"the colon is part of the name `{name}:`", "remove the colon"
+
+    listed = ", ".join(islice(backends, LISTED_BACKENDS))
+    if len(backends) > LISTED_BACKENDS:
+        listed += ", …"
+    return "there is no such backend", f"define it, or use one of: {listed or 'none'}"
+
+
+def _api_health_mistakes(file: TextFile, backend: Section) -> Iterator[Finding]:
     """Checks that a backend of API servers notices a failed one, and can reach the others."""
     at = file.at_line(backend.header.number)
     servers = backend.declared("server")
@@ -163,24 +188,26 @@ def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
     for server in servers:
         if backend.has_option(server, "check"):
             checked.append(server)
+        # With `track`, a server takes its state from the health check of another one.
         elif not backend.has_option(server, "track"):
             unchecked.append(server.argument(1))
 
-    # The last of these options replaces the others.
-    uses_http = backend.setting(_check_type, _check_type) == "httpchk"
+    # Of several check types, the last one applies.
+    uses_http = backend.setting(key=_check_type, read=_check_type) == "httpchk"
     checks_reply = uses_http or backend.last("tcp-check", "send") or backend.last("external-check")
     if len(servers) == 1 and not backend.last("server-template"):
         message = f"{backend} has only one API server"
         yield BACKENDS.failed("one-server", at, message, "list every API server")
     elif unchecked:
         message = f"{backend} does not check {', '.join(unchecked)}, and keeps sending connections to a dead API server"
-        yield BACKENDS.failed("no-health-check", at, message, _HEALTH_CHECK, "error")
+        yield BACKENDS.failed("no-health-check", at, message, _HEALTH_CHECK_REMEDY, "error")
     elif checked and not checks_reply:
         message = f"{backend} checks only the port, which stays open while an API server starts, stops or has lost etcd"
-        yield BACKENDS.failed("port-check-only", at, message, _HEALTH_CHECK)
+        yield BACKENDS.failed("port-check-only", at, message, _HEALTH_CHECK_REMEDY)
 
     without_tls = not all(_is_checked_with_tls(backend, server) for server in checked)
-    if uses_http and without_tls and not backend.setting(_connects_with_tls, _connects_with_tls):
+    has_tls_connect = backend.setting(key=_connects_with_tls, read=_connects_with_tls)
+    if uses_http and without_tls and not has_tls_connect:
         message = f"{backend} sends its HTTP health check without TLS, so it marks healthy API servers as down"
         remedy = "add `check-ssl verify none` to each server"
         yield BACKENDS.failed("plaintext-health-check", at, message, remedy, "error")
@@ -198,42 +225,58 @@ def _is_checked_with_tls(backend: Section, server: Line) -> bool:
 
 
 def _check_type(line: Line) -> str | None:
+    """Returns the type of health check that a line such as ``option httpchk`` selects, or None."""
     if line.argument(0) == "option" and line.argument(1) in CHECK_TYPES:
         return line.argument(1)
     return None
 
 
 def _connects_with_tls(line: Line) -> bool | None:
-    return (
-        line.arguments[:2] == ("http-check", "connect")
-        and not _TLS_OPTIONS.isdisjoint(line.arguments)
-    ) or None
+    """Returns True for a line such as ``http-check connect ssl``.
+
+    For any other line it returns None, so that `Section.setting` goes on to the earlier lines.
+    """
+    is_connect = line.arguments[:2] == ("http-check", "connect")
+    if is_connect and not _TLS_OPTIONS.isdisjoint(line.arguments):
+        return True
+    return None
 
 
-def _api_timeouts(
+def _api_timeout_mistakes(
     file: TextFile, backend: Section, frontends: Sequence[Section]
 ) -> Iterator[Finding]:
-    frontends = [*frontends, backend] if backend.kind == "listen" else frontends
-    lines = [
-        backend.last("timeout", "server"),
-        *(frontend.last("timeout", "client") for frontend in frontends),
-    ]
-    timeouts = [
-        (value, line.number)
-        for line in lines
-        if line and (value := config.seconds(line.argument(2)))
-    ]
-    if timeouts and min(timeouts)[0] < LONG_IDLE and not backend.last("timeout", "tunnel"):
-        value, number = min(timeouts)
-        clients = "all clients" if value <= CLIENT_PING else "clients that send no pings"
-        message = f"{backend} closes a connection after {value:g} s without data, which ends idle watches of {clients}"
-        severity: Severity = "warning" if value <= CLIENT_PING else "note"
-        remedy = "add `timeout tunnel 1h` to the backend"
-        yield BACKENDS.failed("short-idle-timeout", file.at_line(number), message, remedy, severity)
+    """Finds an idle timeout that ends the watches of API clients, and reports the shortest one."""
+    if backend.kind == "listen":  # it is its own frontend
+        frontends = [*frontends, backend]
+
+    lines = [backend.last("timeout", "server")]
+    lines += [frontend.last("timeout", "client") for frontend in frontends]
+    timeouts = []
+    for line in filter(None, lines):
+        seconds = config.seconds(line.argument(2))
+        if seconds:
+            timeouts.append((seconds, line.number))
+
+    # On an established connection, the tunnel timeout replaces those of the client and the server.
+    if not timeouts or backend.last("timeout", "tunnel"):
+        return
+
+    shortest, number = min(timeouts)
+    if shortest >= LONG_IDLE:
+        return
+
+    clients = "all clients" if shortest <= CLIENT_PING else "clients that send no pings"
+    severity: Severity = "warning" if shortest <= CLIENT_PING else "note"
+    message = f"{backend} closes a connection after {shortest:g} s without data, which ends idle watches of {clients}"
+    remedy = "add `timeout tunnel 1h` to the backend"
+    yield BACKENDS.failed("short-idle-timeout", file.at_line(number), message, remedy, severity)
 
 
-def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
-    """Reports a password of a ``defaults`` section once, for the first proxy that exposes it."""
+def _weak_statistics_passwords(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
+    """Finds a statistics page that is bound to a network address and has a common password.
+
+    A password in a ``defaults`` section is reported once, for the first proxy that exposes it.
+    """
     visited = set[int]()
     for section in sections:
         if all(line.argument(1).startswith(_LOCAL_ADDRESSES) for line in section.declared("bind")):
@@ -244,7 +287,8 @@ def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding
             visited.add(id(source))
             for line in source.declared("stats", "auth"):
                 user, _, password = line.argument(2).partition(":")
-                if "$" not in password and password.lower() in {*COMMON_PASSWORDS, user.lower()}:
+                is_variable = "$" in password
+                if not is_variable and password.lower() in {*COMMON_PASSWORDS, user.lower()}:
                     message = f"the statistics page of {section} is open to the network with a commonly used password"
                     remedy = "use a random password, and bind the page to a management address"
                     yield PASSWORD.failed(

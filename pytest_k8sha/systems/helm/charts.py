@@ -72,12 +72,14 @@ def render(
     # Helm installs a chart's CRDs before it renders the templates. A template may create a CRD only if it is missing.
     second = template(apis | chart_apis)
     rendered = {manifest["metadata"]["name"] for manifest in second if manifest["kind"] == _CRD}
-    return [
+    only_in_first = [
         crd for crd in first if crd["kind"] == _CRD and crd["metadata"]["name"] not in rendered
-    ] + second
+    ]
+    return only_in_first + second
 
 
 def _capabilities(client: Requests) -> tuple[str, set[str]]:
+    """Returns the Kubernetes version and the APIs of a cluster, for ``.Capabilities``."""
     # An operator or kubectl may have installed CRDs since the last discovery.
     client.discovery.forget()
     kinds = client.discovery.kinds
@@ -88,6 +90,7 @@ def _capabilities(client: Requests) -> tuple[str, set[str]]:
 
 
 def _defined_apis(objects: Iterable[Manifest]) -> set[str]:
+    """Returns the APIs that the CRDs among these objects serve, as ``GROUP/VERSION`` and ``GROUP/VERSION/KIND``."""
     apis = set()
     for spec in (
         manifest.get("spec") or {} for manifest in objects if manifest.get("kind") == _CRD
@@ -116,7 +119,11 @@ def _is_installed(manifest: Manifest) -> bool:
 
 
 def _release(obj: Mapping[str, Any]) -> str:
-    """The label ``app.kubernetes.io/managed-by`` is not enough: the output of ``helm template`` has it too."""
+    """Names the Helm release that an object belongs to; empty if there is none.
+
+    The label ``app.kubernetes.io/managed-by`` is not enough: the output of ``helm template`` has it
+    too.
+    """
     name, namespace = (
         annotations_of(obj).get(f"meta.helm.sh/release-{key}") for key in ("name", "namespace")
     )

@@ -78,7 +78,7 @@ def check_propagation(configuration: Object) -> Iterator[Problem]:
 
 
 def _conditions(obj: Object) -> list[Object]:
-    """All conditions of HNC are errors."""
+    """Returns the conditions that are true. All conditions of HNC are errors."""
     return [
         entry for entry in value_at(obj, "status.conditions") or [] if entry.get("status") == "True"
     ]
@@ -139,8 +139,13 @@ def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
 def hierarchy_problems(
     hierarchy: Object, labels: Mapping[str, Mapping[str, str]]
 ) -> Iterator[Problem]:
-    """A healthy hierarchy may have no status. HNC has applied it if the namespace has the label of its parent."""
-    yield from map(_condition_problem, conditions := _conditions(hierarchy))
+    """Finds the conditions of a HierarchyConfiguration, and a parent that HNC has not applied.
+
+    A healthy hierarchy may have no status. HNC has applied it if the namespace has the label of its
+    parent.
+    """
+    conditions = _conditions(hierarchy)
+    yield from map(_condition_problem, conditions)
     parent = value_at(hierarchy, "spec.parent")
     namespace_labels = labels.get(hierarchy["metadata"]["namespace"], {})
     if parent and not conditions and namespace_labels.get(f"{parent}{DEPTH_SUFFIX}") != "1":
@@ -148,6 +153,7 @@ def hierarchy_problems(
 
 
 def anchor_problems(anchor: Object) -> Iterator[Problem]:
+    """Finds a SubnamespaceAnchor whose namespace is missing, or exists outside the hierarchy."""
     state = value_at(anchor, "status.status") or "Missing"
     if state == "Conflict":
         message = "a namespace of this name exists outside the hierarchy, and inherits nothing"
@@ -161,6 +167,7 @@ def anchor_problems(anchor: Object) -> Iterator[Problem]:
 
 
 def quota_problems(quota: Object) -> Iterator[Problem]:
+    """Finds the limits of a hierarchical quota that its status does not show as enforced."""
     enforced = value_at(quota, "status.hard") or {}
     hard = value_at(quota, "spec.hard") or {}
     missing = [

@@ -27,19 +27,23 @@ def _singleton(obj: Object, name: str) -> Iterator[Finding]:
 
 @lint_rule(HIERARCHY, kinds=[(GROUP, "HNCConfiguration")])
 def _configuration(configuration: Object, _: Scope) -> Iterator[Finding]:
+    """Finds a wrong name, and a resource that has two modes."""
     yield from _singleton(configuration, "config")
     configured = [("rbac.authorization.k8s.io", resource) for resource in ("roles", "rolebindings")]
     for index, entry in enumerate(value_at(configuration, "spec.resources") or []):
-        key = (entry.get("group", ""), entry["resource"])
+        group = entry.get("group", "")
+        resource = entry["resource"]
+        key = (group, resource)
         if key in configured:
             at = FieldPath(configuration, ("spec", "resources", index))
-            message = f"HNC rejects a second mode for {key[1]}; roles and rolebindings are always propagated"
-            yield HIERARCHY.failed(f"configured-twice:{key[1]}", at, message, "remove the entry")
+            message = f"HNC rejects a second mode for {resource}; roles and rolebindings are always propagated"
+            yield HIERARCHY.failed(f"configured-twice:{resource}", at, message, "remove the entry")
         configured.append(key)
 
 
 @lint_rule(HIERARCHY, kinds=[(GROUP, "HierarchyConfiguration")])
 def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a wrong name, and a namespace that is its own ancestor."""
     yield from _singleton(hierarchy, "hierarchy")
     parents = {
         name_of(a): a["metadata"]["namespace"] for a in scope.objects(GROUP, "SubnamespaceAnchor")
@@ -49,6 +53,7 @@ def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
         if parent:
             parents[other["metadata"]["namespace"]] = parent
 
+    # Follow the parents until the root, or until a namespace repeats.
     path = [hierarchy["metadata"]["namespace"]]
     while path[-1] in parents and path[-1] not in path[:-1]:
         path.append(parents[path[-1]])
@@ -62,6 +67,7 @@ def _hierarchy(hierarchy: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(HIERARCHY, kinds=[(GROUP, "SubnamespaceAnchor")])
 def _anchor(anchor: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds an anchor that has the name of its parent, or of an earlier anchor in another namespace."""
     name = name_of(anchor)
     parent = anchor["metadata"]["namespace"]
     first = next(

@@ -14,7 +14,10 @@ DEPTH_SUFFIX = ".tree.hnc.x-k8s.io/depth"
 
 
 def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owner]]:
-    """A namespace without a parent or children has no owner."""
+    """Yields the name of each namespace in a tree, with the tree's root as its owner.
+
+    A namespace without a parent or children has no owner.
+    """
     root_of = {meta["name"]: _tree_root(meta) for meta in namespaces}
     roots = {root for name, root in root_of.items() if root != name}
     for name, root in root_of.items():

@@ -24,8 +24,11 @@ QUOTA_LABEL = f"{GROUP}/hrq"
 
 
 class HncModel(OperatedModel):
-    """Objects without a namespace are created in the root only, so a subnamespace has what HNC propagates. Service
-    accounts are created in each namespace."""
+    """Creates a tenant as a root namespace with subnamespaces.
+
+    Objects without a namespace are created in the root only, so a subnamespace has what HNC
+    propagates. Service accounts are created in each namespace.
+    """
 
     name = "hnc"
     operator = "HNC"
@@ -70,6 +73,7 @@ class HncModel(OperatedModel):
             self.wait(tenant, lambda sources=applied: self._pending(tenant, sources))  # type: ignore[misc]
 
     def _pending(self, tenant: Tenant, sources: list[Object]) -> str:
+        """Names an object of the root that HNC has not propagated or enforced yet; empty if there is none."""
         cluster = tenant.cluster
         configured = modes(cluster.resource(API_VERSION, "HNCConfiguration").get("config"))
         configured |= {"roles": "Propagate", "rolebindings": "Propagate"}
@@ -115,7 +119,10 @@ class HncModel(OperatedModel):
         return lowest
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:
-        """Includes the sources in the root, because their copies are deleted with them."""
+        """Returns whether HNC manages an object.
+
+        Includes the sources in the root, because their copies are deleted with them.
+        """
         if labels_of(obj).keys() & {INHERITED_FROM, QUOTA_LABEL}:
             return True
         resource = tenant.cluster.resource(obj["apiVersion"], obj["kind"])
@@ -128,7 +135,10 @@ class HncModel(OperatedModel):
 
 
 def _allow_cascading_deletion(tenant: Tenant) -> str:
-    """Returns the refusal, if any. HNC's webhooks answer 503 until its controller has seen a new namespace."""
+    """Lets the root namespace be deleted with its subnamespaces. Returns the refusal, if any.
+
+    HNC's webhooks answer 503 until its controller has seen a new namespace.
+    """
     body = {"metadata": {"name": "hierarchy"}, "spec": {"allowCascadingDeletion": True}}
     try:
         tenant.cluster.apply(

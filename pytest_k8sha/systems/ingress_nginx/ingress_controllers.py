@@ -27,6 +27,7 @@ from pytest_k8sha.rules.workloads.model import subject
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
 
+# The words that proxy-next-upstream accepts. Any other word is masked in findings.
 _CONDITION = re.compile(r"error|timeout|denied|invalid_header|http_\d{3}|non_idempotent|off")
 NGINX = "ingress-nginx"
 """The suffix of ``spec.controller`` in its IngressClasses. Matches ``k8s.io/ingress-nginx``, and usually a second
@@ -86,6 +87,7 @@ def _read_instance(cluster: Cluster, controller: str) -> Nginx:
 
 
 def _read_config_map(cluster: Cluster, config_map: str) -> Mapping[str, str] | None:
+    """Returns the data of the ConfigMap ``NAMESPACE/NAME``: empty if there is none, None if it cannot be read."""
     namespace, _, name = config_map.partition("/")
     try:
         settings = cluster.resource("v1", "ConfigMap").find(name, namespace) if name else None
@@ -95,8 +97,11 @@ def _read_config_map(cluster: Cluster, config_map: str) -> Mapping[str, str] | N
 
 
 def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
-    """By default ingress-nginx makes three attempts after an error or a time-out, and never repeats a non-idempotent
-    request that was sent."""
+    """Checks that an Ingress retries on another pod, but never repeats a write. None for another controller.
+
+    By default ingress-nginx makes three attempts after an error or a time-out, and never repeats a
+    non-idempotent request that was sent.
+    """
     nginx: Nginx | None = controllers.nginx.get(controller_of(ingress, controllers.kinds))
     if nginx is None:
         return None
@@ -151,11 +156,10 @@ def _fix(ingress: Object, nginx: Nginx, conditions: list[str], tries: str) -> Fi
     ):
         return None
 
-    kept = (
-        ["timeout"]
-        if "off" in conditions
-        else [name for name in conditions if name != "non_idempotent"]
-    )
+    if "off" in conditions:
+        kept = ["timeout"]
+    else:
+        kept = [name for name in conditions if name != "non_idempotent"]
     annotations = {f"{nginx.prefix}/proxy-next-upstream": " ".join(dict.fromkeys(["error", *kept]))}
     if tries == "1":
         annotations[f"{nginx.prefix}/proxy-next-upstream-tries"] = "3"

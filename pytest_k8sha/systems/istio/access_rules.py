@@ -32,6 +32,7 @@ OPEN_ACCESS = Rule(
     not_broken=("mesh-wide-allow", "token-not-required"),
 )
 
+# Such as "cluster.local/ns/shop/sa/web". The groups are the trust domain and the namespace.
 _PRINCIPAL = re.compile(r"([^/*]+)/ns/([^/*]+)/sa/[^/]+")
 _NEEDS_TOKEN = re.compile(r"[rR]equestPrincipals|request\.auth\.")
 _HTTP_FIELDS = {"hosts", "notHosts", "methods", "notMethods", "paths", "notPaths"}
@@ -43,6 +44,7 @@ def selector_of(obj: Object) -> dict[str, str]:
 
 @lint_rule(IGNORED, REFUSED, NEVER_MATCHES, OPEN_ACCESS, kinds=[(SECURITY, "AuthorizationPolicy")])
 def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds rules that never match, or that allow more than their author meant."""
     mesh = mesh_of(scope)
     spec = spec_of(obj)
     at = FieldPath(obj, ("spec",))
@@ -63,8 +65,11 @@ def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
 
     for index, rule in enumerate(rules):
         location = at / "rules" / index
+        # One dash too many in YAML makes two rules of one: the first has only `from`, the next only `to`.
         is_split = (
-            action == "ALLOW" and index and {(*rules[index - 1],), (*rule,)} == {("from",), ("to",)}
+            action == "ALLOW"
+            and index
+            and {tuple(rules[index - 1]), tuple(rule)} == {("from",), ("to",)}
         )
         if is_split and not _exempts_paths(rules[index - 1] | rule):
             message = "from and to are in separate rules, so the source may do anything, and any caller may do this"
@@ -73,12 +78,12 @@ def authorization_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
             )
 
         for number, entry in enumerate(rule.get("from") or []):
-            yield from _source(
+            yield from _source_mistakes(
                 entry.get("source") or {}, mesh, location / "from" / number / "source"
             )
 
         for number, entry in enumerate(rule.get("to") or []):
-            yield from _operation(
+            yield from _operation_mistakes(
                 entry.get("operation") or {}, action, location / "to" / number / "operation"
             )
 
@@ -91,7 +96,8 @@ def _exempts_paths(rule: Object) -> bool:
     )
 
 
-def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+def _source_mistakes(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+    """Finds the principals of a source that no caller can have."""
     domains = {"cluster.local"}
     for settings in mesh.settings:
         domains.add(settings.get("trustDomain", ""))
@@ -109,25 +115,29 @@ def _source(source: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Findin
         if not match:
             continue
 
+        domain, namespace = match.groups()
         namespaces = source.get("namespaces") or ["*"]
-        if match[2] not in namespaces and "*" not in "".join(namespaces):
+        if namespace not in namespaces and "*" not in "".join(namespaces):
             message = f"{principal} never matches, because the source must also be in {', '.join(namespaces)}"
             remedy = "put the principals and the namespaces into separate sources"
             yield NEVER_MATCHES.failed(f"other-namespace:{principal}", location, message, remedy)
 
+        # Without the mesh configuration, only another principal of this policy shows that the mesh
+        # uses the default trust domain.
         is_domain_known = mesh.settings or "'cluster.local/" in str(at.obj["spec"])
-        if is_domain_known and match[1] not in domains:
+        if is_domain_known and domain not in domains:
             message = (
-                f"{principal} matches only if a cluster has the trust domain {match[1]}: a principal does not name "
+                f"{principal} matches only if a cluster has the trust domain {domain}: a principal does not name "
                 "the caller's cluster, and by default every cluster has cluster.local"
             )
             remedy = "use the trust domain of the mesh; to tell clusters apart, give their callers different accounts"
             yield NEVER_MATCHES.failed(
-                f"trust-domain:{match[1]}", location, message, remedy, "warning"
+                f"trust-domain:{domain}", location, message, remedy, "warning"
             )
 
 
-def _operation(operation: Object, action: str, at: FieldPath) -> Iterator[Finding]:
+def _operation_mistakes(operation: Object, action: str, at: FieldPath) -> Iterator[Finding]:
+    """Finds methods and paths that never match, and a DENY rule that also denies TCP."""
     for key in ("methods", "notMethods"):
         for method in operation.get(key) or []:
             if method != method.upper():
@@ -165,6 +175,10 @@ def _operation(operation: Object, action: str, at: FieldPath) -> Iterator[Findin
 
 @lint_rule(OPEN_ACCESS, kinds=[(SECURITY, "RequestAuthentication")])
 def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a RequestAuthentication whose token no AuthorizationPolicy requires.
+
+    By itself, it rejects invalid tokens but accepts a request without any.
+    """
     mesh = mesh_of(scope)
     namespace = namespace_of(obj)
     selector = selector_of(obj)
@@ -198,6 +212,7 @@ def request_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(IGNORED, REFUSED, OPEN_ACCESS, kinds=[(SECURITY, "PeerAuthentication")])
 def peer_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a PeerAuthentication that selects no pod, that Istio refuses, or that competes with another."""
     yield from _selects_nothing(obj, mesh_of(scope))
     if selector_of(obj):
         return
@@ -221,7 +236,11 @@ def peer_authentication(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _selects_nothing(obj: Object, mesh: MeshObjects) -> Iterator[Finding]:
-    """Gateways are usually installed separately, and policies in the root namespace select pods everywhere."""
+    """Finds a policy whose selector matches no pod of its namespace in the manifests.
+
+    It skips the policies for gateways, which are usually installed separately, and those in the
+    root namespace, which select pods everywhere.
+    """
     selector = selector_of(obj)
     namespace = namespace_of(obj)
     if (

@@ -186,14 +186,16 @@ def _mtls_mode(pod: Object, policies: list[Object], for_mesh: list[Object]) -> t
 
 
 def _is_member(pod: Object) -> bool:
-    """A gateway is not a member: PeerAuthentications do not apply to its ports."""
+    """Returns whether a pod is in the mesh, with a sidecar or in ambient mode.
+
+    A gateway is not a member: PeerAuthentications do not apply to its ports.
+    """
     containers = (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
     has_sidecar = any(
         c["name"] == "istio-proxy" and "sidecar" in c.get("args", ()) for c in containers
     )
-    is_ambient = (pod["metadata"].get("annotations") or {}).get(
-        "ambient.istio.io/redirection"
-    ) == "enabled"
+    annotations = pod["metadata"].get("annotations") or {}
+    is_ambient = annotations.get("ambient.istio.io/redirection") == "enabled"
     return (has_sidecar or is_ambient) and not is_being_deleted(pod)
 
 

@@ -19,7 +19,11 @@ if TYPE_CHECKING:
 
 
 def _mesh_config_maps(cluster: Cluster) -> list[Object]:
-    """Returns those in the namespace of a control plane. Elsewhere, a tenant could have created them."""
+    """Returns the ConfigMaps that hold the mesh configuration.
+
+    Only those in the namespace of a control plane count. Elsewhere, a tenant could have created
+    them.
+    """
     resource = cluster.resource("v1", "ConfigMap")
     maps = [*resource.list(labels="istio.io/rev"), *resource.list(fields="metadata.name=istio")]
     maps = [obj for obj in maps if value_at(obj, "data.mesh")]
@@ -36,7 +40,10 @@ def _mesh_config_maps(cluster: Cluster) -> list[Object]:
 
 
 def _injects_from(injector: Object, namespace: str) -> bool:
-    """The injector of an external control plane has no Service; its name ends with the namespace."""
+    """Returns whether a webhook configuration belongs to a control plane in this namespace.
+
+    The injector of an external control plane has no Service; its name ends with the namespace.
+    """
     is_named = name_of(injector).removeprefix("istio-sidecar-injector").endswith(f"-{namespace}")
     webhooks = [
         each
@@ -48,6 +55,8 @@ def _injects_from(injector: Object, namespace: str) -> bool:
 
 
 def scope_of(cluster: Cluster) -> ClusterScope:
+    """Returns the objects of a cluster in the form that lint rules read. Each kind is read on first use."""
+
     @cache
     def objects(group: str, kind: str) -> list[Object]:
         if kind == "ConfigMap":
@@ -60,6 +69,7 @@ def scope_of(cluster: Cluster) -> ClusterScope:
 
 
 def selected(objects: Iterable[Object], request: Any) -> list[Object]:
+    """Returns the objects in the namespaces that the run selects; all of them if it selects none."""
     namespaces = selected_namespaces(request)
     return [obj for obj in objects if not namespaces or namespace_of(obj) in namespaces]
 
@@ -75,6 +85,7 @@ def judge_kinds(
     kinds: Sequence[str],
     counts: Callable[[Finding], bool] = is_error,
 ) -> None:
+    """Applies the lint rules to each object of these kinds, and fails it for the findings that ``counts`` accepts."""
     rules = {
         kind: (group, rule) for (group, kind), rule in ISTIO_RULES.objects.items() if kind in kinds
     }
@@ -84,11 +95,8 @@ def judge_kinds(
     require(objects, " or ".join(kinds))
     for obj in objects:
         try:
-            mistakes = {
-                mistake.code: mistake
-                for mistake in rules[obj["kind"]][1](obj, scope)
-                if counts(mistake)
-            }
+            _, rule = rules[obj["kind"]]
+            mistakes = {mistake.code: mistake for mistake in rule(obj, scope) if counts(mistake)}
         except (AttributeError, LookupError, TypeError, ValueError):
             # The CRDs of old releases require few fields.
             judge.inconclusive(obj, "a field is missing or has an unexpected type")

@@ -19,7 +19,10 @@ _PLAIN_HTTP = {"HTTP", "HTTP2", "GRPC", "GRPC-WEB"}
 
 @lint_rule(CLAIMED_TWICE, kinds=[(NETWORKING, "VirtualService"), (NETWORKING, "ServiceEntry")])
 def shared_hosts(obj: Object, scope: Scope) -> Iterator[Finding]:
-    """Istio merges the VirtualServices of a host only on a gateway."""
+    """Finds two VirtualServices for one host, or two ServiceEntries that disagree on a port's protocol.
+
+    Istio merges the VirtualServices of a host only on a gateway.
+    """
     for host, other in mesh_of(scope).rivals(obj):
         ours = exported_to(obj)
         theirs = exported_to(other)
@@ -50,32 +53,34 @@ def shared_hosts(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(CLAIMED_TWICE, kinds=[(NETWORKING, "Gateway")])
 def shared_listeners(gateway: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds two Gateways that select the same pods, and have servers that conflict on one port."""
     selector = (spec_of(gateway).get("selector") or {}).items()
     for other in scope.objects(NETWORKING, "Gateway"):
         theirs = (spec_of(other).get("selector") or {}).items()
-        if other is gateway or not (
-            selector and theirs and (selector <= theirs or theirs <= selector)
-        ):
+        shares_pods = selector and theirs and (selector <= theirs or theirs <= selector)
+        if other is gateway or not shares_pods:
             continue
 
         for index, server in enumerate(spec_of(gateway).get("servers") or []):
             for rival in spec_of(other).get("servers") or []:
                 conflict = _conflict(server, rival, selects_all=selector <= theirs)
                 if conflict:
+                    code, problem = conflict
                     at = FieldPath(gateway, ("spec", "servers", index))
                     port = server["port"]["number"]
-                    message = f"on port {port} of the same pods, {subject(other)} {conflict[1]}"
+                    message = f"on port {port} of the same pods, {subject(other)} {problem}"
                     remedy = (
-                        "use another port"
-                        if conflict[0] == "shared-port"
-                        else "keep one server for both"
+                        "use another port" if code == "shared-port" else "keep one server for both"
                     )
-                    yield CLAIMED_TWICE.failed(f"{conflict[0]}:{port}", at, message, remedy)
+                    yield CLAIMED_TWICE.failed(f"{code}:{port}", at, message, remedy)
                     return
 
 
 def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str, str] | None:
-    """Plain HTTP servers are merged, and TLS servers are distinguished by their hosts."""
+    """Returns the code and the description of a conflict between two servers, or None.
+
+    Plain HTTP servers are merged, and TLS servers are distinguished by their hosts.
+    """
     differs = any(value_at(server, key) != value_at(rival, key) for key in ("port.number", "bind"))
     if differs or "port" not in server:
         return None
@@ -109,6 +114,7 @@ def _conflict(server: Object, rival: Object, *, selects_all: bool) -> tuple[str,
 
 @lint_rule(CLAIMED_TWICE, NEVER_MATCHES, kinds=[(NETWORKING, "Sidecar")])
 def sidecar(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds a Sidecar that selects no pod, or the same pods as another."""
     namespace = namespace_of(obj)
     at = FieldPath(obj, ("spec", "workloadSelector"))
     selector = value_at(obj, "spec.workloadSelector.labels") or {}

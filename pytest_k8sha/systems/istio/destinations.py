@@ -1,4 +1,9 @@
-"""Rules for DestinationRules and ServiceEntries."""
+"""Rules for DestinationRules and ServiceEntries.
+
+Istio fails over to another locality only if outlier detection tells it that endpoints have failed.
+So a ``localityLbSetting`` needs an ``outlierDetection`` in the same traffic policy, or in one that
+is merged with it.
+"""
 
 import re
 from collections.abc import Iterator
@@ -42,7 +47,7 @@ def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
     specs = [spec_of(rule) for rule in rules if rule["spec"]["host"] == spec["host"]]
 
     in_subsets = _subsets_detect(specs)
-    yield from _with_ports(
+    yield from _policy_and_port_mistakes(
         common, at / "trafficPolicy", is_covered=in_subsets, are_ports_covered=in_subsets
     )
 
@@ -50,7 +55,9 @@ def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
     in_parent = any(map(_detects_on_any_port, parents))
     for index, subset in enumerate(spec.get("subsets") or []):
         location = at / "subsets" / index / "trafficPolicy"
-        yield from _with_ports(_traffic_policy(subset), location, is_covered=in_parent)
+        yield from _policy_and_port_mistakes(
+            _traffic_policy(subset), location, is_covered=in_parent
+        )
 
 
 def _traffic_policy(spec_or_subset: Object) -> Object:
@@ -64,37 +71,43 @@ def _subsets_detect(specs: list[Object]) -> bool:
         policies += [_traffic_policy(subset) for subset in spec.get("subsets") or []]
 
     inheriting = [policy for policy in policies if "loadBalancer" not in policy]
-    return bool(inheriting) and all(map(_detects, inheriting))
+    return bool(inheriting) and all(map(_has_outlier_detection, inheriting))
 
 
 def _detects_on_any_port(policy: Object) -> bool:
     ports = policy.get("portLevelSettings") or []
-    return any(map(_detects, [policy, *ports]))
+    return any(map(_has_outlier_detection, [policy, *ports]))
 
 
-def _detects(policy: Object) -> bool:
+def _has_outlier_detection(policy: Object) -> bool:
     return policy.get("outlierDetection") is not None
 
 
-def _with_ports(
+def _policy_and_port_mistakes(
     policy: Object, at: FieldPath, *, is_covered: bool, are_ports_covered: bool = False
 ) -> Iterator[Finding]:
-    """A policy is covered if it is merged with one that has outlier detection."""
+    """Checks a traffic policy, and the settings of each of its ports.
+
+    A policy is covered if it is merged with one that has outlier detection.
+    """
     for index, port in enumerate(policy.get("portLevelSettings") or []):
-        yield from _policy(
+        yield from _policy_mistakes(
             port,
             at / "portLevelSettings" / index,
-            has_detection=are_ports_covered or _detects(port),
+            has_detection=are_ports_covered or _has_outlier_detection(port),
         )
-    yield from _policy(policy, at, has_detection=is_covered or _detects(policy))
+    yield from _policy_mistakes(
+        policy, at, has_detection=is_covered or _has_outlier_detection(policy)
+    )
 
 
-def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[Finding]:
+def _policy_mistakes(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[Finding]:
+    """Checks that the locality settings of one policy can move all traffic away from a failed locality."""
     locality = value_at(policy, LOCALITY) or {}
     detection = policy.get("outlierDetection") or {}
     location = at / "loadBalancer" / "localityLbSetting"
     yield from locality_setting(locality, location)
-    yield from _detection(detection, at / "outlierDetection")
+    yield from _detection_mistakes(detection, at / "outlierDetection")
     fails_over = locality.get("failover") or locality.get("failoverPriority")
     if locality.get("enabled") is False:
         if fails_over:
@@ -138,12 +151,16 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
 
 
 def _has_one_locality(entry: Object) -> bool:
-    """Istio removes the endpoints of each locality that has no weight."""
+    """Returns whether an entry of ``distribute`` sends all requests to one locality.
+
+    Istio removes the endpoints of each locality that has no weight.
+    """
     localities = [name for name, weight in (entry.get("to") or {}).items() if weight]
     return len(localities) == 1 and localities != ["*"]
 
 
 def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:
+    """Finds what Istio refuses in a ``localityLbSetting``."""
     if locality.get("distribute") and locality.get("failover"):
         message = "distribute and failover exclude each other; Istio refuses the object, so no failover happens"
         yield REFUSED.failed(
@@ -167,7 +184,8 @@ def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:
             yield REFUSED.failed("failover-not-regions", at / "failover" / index, message, remedy)
 
 
-def _detection(detection: Object, at: FieldPath) -> Iterator[Finding]:
+def _detection_mistakes(detection: Object, at: FieldPath) -> Iterator[Finding]:
+    """Finds the fields of an ``outlierDetection`` that have no effect."""
     if "consecutiveErrors" in detection:
         message = "consecutiveErrors is deprecated and has no effect"
         remedy = "use consecutive5xxErrors"
@@ -185,6 +203,7 @@ def _detection(detection: Object, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(IGNORED, REFUSED, NO_DESTINATION, kinds=[(NETWORKING, "ServiceEntry")])
 def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Finds hosts and endpoints of a ServiceEntry that Istio refuses, ignores or cannot resolve."""
     spec = spec_of(obj)
     at = FieldPath(obj, ("spec",))
     endpoints = spec.get("endpoints") or []
@@ -224,7 +243,8 @@ def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
                 "endpoint-port", at / "endpoints" / index / "ports", message, remedy
             )
 
-        if STUB_DOMAIN.fullmatch(address := endpoint.get("address", "")):
+        address = endpoint.get("address", "")
+        if STUB_DOMAIN.fullmatch(address):
             message = (
                 f"neither Kubernetes nor Istio resolves {address}; it needs a DNS zone of your own"
             )

@@ -47,6 +47,7 @@ class ClusterScope(Scope):
 
 
 def is_enforced(obj: Mapping[str, Any]) -> bool:
+    """Returns whether a policy affects requests: it is neither a dry run nor an AUDIT policy."""
     dry_run = str(annotations_of(obj).get("istio.io/dry-run")).lower() in {"true", "t", "1"}
     return not dry_run and (obj.get("spec") or {}).get("action") != "AUDIT"
 
@@ -60,7 +61,11 @@ def namespace_of(obj: Object) -> str:
 
 
 def full_host(host: str, namespace: str) -> str:
-    """Istio completes only a name without any dot. The cluster's domain is replaced with the default one."""
+    """Returns the qualified name of a host: ``web`` in ``shop`` is ``web.shop.svc.cluster.local``.
+
+    Istio completes only a name without any dot. The cluster's domain is replaced with the default
+    one.
+    """
     if "." not in host and host != "*":
         return f"{host}.{namespace}.svc.cluster.local"
     return re.sub(r"^([^.]+\.[^.]+\.svc)\..+", r"\1.cluster.local", host)
@@ -87,6 +92,12 @@ def mesh_hosts(obj: Object) -> list[str]:
 
 
 class MeshObjects:
+    """Indexes of the objects in a scope, which the rules share. Get it from `mesh_of`.
+
+    With ``is_cluster``, an object of Istio that is not in the scope does not exist. With
+    ``has_all_pods``, the same holds for Services and pods.
+    """
+
     def __init__(self, scope: Scope) -> None:
         self.scope = scope
         self.is_cluster = isinstance(scope, ClusterScope)
@@ -94,12 +105,14 @@ class MeshObjects:
 
     @cached_property
     def services(self) -> dict[str, Object]:
+        """The Services, by their `full_host`."""
         return {
             full_host(name_of(s), namespace_of(s)): s for s in self.scope.objects("", "Service")
         }
 
     @cached_property
     def pods(self) -> dict[str, list[Pod]]:
+        """The pods, by namespace."""
         by_namespace = defaultdict(list)
         for pod in self.scope.pods:
             by_namespace[pod.namespace].append(pod)
@@ -107,6 +120,7 @@ class MeshObjects:
 
     @cached_property
     def entry_hosts(self) -> list[str]:
+        """The hosts of all ServiceEntries."""
         entries = self.scope.objects(NETWORKING, "ServiceEntry")
         return [host for entry in entries for host in spec_of(entry).get("hosts") or []]
 
@@ -119,6 +133,7 @@ class MeshObjects:
 
     @cached_property
     def by_host(self) -> dict[tuple[str, str], list[Object]]:
+        """The VirtualServices and ServiceEntries, by kind and host."""
         index = defaultdict(list)
         for kind in ("VirtualService", "ServiceEntry"):
             for obj in self.scope.objects(NETWORKING, kind):
@@ -127,6 +142,7 @@ class MeshObjects:
         return index
 
     def destination_rules(self, host: str) -> list[Object]:
+        """Returns the DestinationRules whose host overlaps with this one."""
         return [rule for pattern, rule in self._destination_rules if overlap(host, pattern)]
 
     @cached_property
@@ -155,6 +171,7 @@ class MeshObjects:
 
     @cached_property
     def root_namespaces(self) -> set[str]:
+        """The namespaces whose policies apply to the whole mesh."""
         return {config.get("rootNamespace", "istio-system") for config in self.settings or [{}]}
 
 

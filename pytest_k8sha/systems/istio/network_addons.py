@@ -15,7 +15,10 @@ ROOT_NAMESPACES = policy_evaluation.ROOT_NAMESPACES
 
 
 def _is_mesh_wide(obj: Object) -> bool:
-    """The root namespace usually also holds the policies of the ingress gateway."""
+    """Returns whether a policy is in a root namespace, and is not meant for a gateway.
+
+    The root namespace usually also holds the policies of the ingress gateway.
+    """
     target = [first_spec(obj).get(key) for key in ("selector", "targetRef", "targetRefs")]
     return (
         obj["metadata"].get("namespace") in ROOT_NAMESPACES and "gateway" not in str(target).lower()

@@ -1,4 +1,15 @@
-"""Evaluates the AuthorizationPolicies and PeerAuthentications of Istio for connections to a pod."""
+"""Evaluates the AuthorizationPolicies and PeerAuthentications of Istio for connections to a pod.
+
+`read` collects the policies of a cluster. For each pod, `Istio.inbound` then returns a list of
+steps, of which the first that matches a connection decides:
+
+- A port that is not redirected to the proxy is open.
+- Strict mutual TLS rejects the clients outside the mesh.
+- DENY and CUSTOM policies apply before ALLOW policies.
+- If no ALLOW policy selects the pod, everything else is allowed.
+
+What the objects do not determine, such as the answer of an external authorizer, is `Unknown`.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +56,9 @@ ROOT_NAMESPACES = ("istio-system", "istio-config", "aks-istio-system")
 WAYPOINT = "istio.io/use-waypoint"
 REVISION = "istio.io/rev"
 HBONE_PORT = 15008
+"""The port of the mutual TLS tunnel through which ambient mode carries connections."""
 OWN_PORTS = {"15020", "15021", "15090"}
+"""The ports on which the sidecar itself serves its health and metrics."""
 NOT_HTTP = {"tcp", "tls", "https", "mongo", "mysql", "redis"}
 SERVER_FIRST_PORTS = {25, 53, 3306, 27017}
 """Istio treats these ports as TCP unless a Service names their protocol."""
@@ -59,16 +72,24 @@ class MeshSettings(NamedTuple):
 
 @dataclass(frozen=True)
 class Proxy:
+    """The Istio proxy of a pod, and which inbound traffic is redirected to it."""
+
     mode: Literal["sidecar", "ambient", "other"]
     """``other`` is a gateway, a waypoint, or a proxy to which traffic is not redirected."""
     included: str = "*"
+    """The ports that are redirected, separated by commas; ``*`` for all."""
     excluded: str = ""
+    """The ports that are not redirected, even if they are included."""
     accepts_tunnel: bool = False
     revision: str = ""
     excluded_interfaces: str = ""
 
 
 def read(view: ClusterView) -> Istio | None:
+    """Returns the policies of Istio in a cluster; None if it has none.
+
+    Raises `NotEvaluated` if the root namespace or the trust domain cannot be determined.
+    """
     policies = [obj for obj in view.objects(GROUP, "AuthorizationPolicy") if is_enforced(obj)]
     authentications = view.objects(GROUP, "PeerAuthentication")
     if not policies and not authentications:
@@ -145,6 +166,8 @@ def _has_target(obj: Object) -> bool:
 
 
 class Istio(Mesh):
+    """The policies of a mesh, and how the proxy of each pod enforces them."""
+
     name = "Istio"
 
     def __init__(
@@ -181,6 +204,7 @@ class Istio(Mesh):
             yield Comparison(Variable("target", "label", key), "exists")
 
     def proxy(self, pod: Object) -> Proxy | None:
+        """Returns the proxy of a running pod; None if the pod is outside the mesh."""
         annotations = annotations_of(pod)
         container = next((each for each in containers(pod) if each["name"] == "istio-proxy"), None)
         if container is None:
@@ -310,6 +334,7 @@ class Istio(Mesh):
 
     def _authorization(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> list[Step]:
         """Returns the steps of the AuthorizationPolicies with these indexes: first those that deny."""
+        # A sidecar evaluates a rule differently on HTTP and TCP ports, so each rule is read twice.
         not_http = any_of(
             tcp_ports(str(n)) for n, entry in self._view.service_ports(pod) if _is_not_http(entry)
         )
@@ -338,11 +363,13 @@ class Istio(Mesh):
                     )
             elif action == "DENY":
                 denials.append(Step(when, "deny"))
+            # The action is CUSTOM.
             elif proxy.mode != "ambient":
                 denials.append(
                     Step(all_of([when, Unknown(f"the external authorizer of {name}")]), "deny")
                 )
 
+        # Every real request has a method, a host and a path that starts with a slash.
         if any(_reads_request(step.when) for step in (*denials, *allowances)):
             denials.append(Step(negate(WELL_FORMED), "deny"))
 
@@ -411,6 +438,7 @@ class Istio(Mesh):
 
 
 def _allow_rule(policy: Object, number: int) -> AllowRule | None:
+    """Describes one rule of an ALLOW policy for findings; None if the policy has no valid rule there."""
     name = f"spec.rules[{number}] of {policy_name(policy)}"
     rules = spec_of(policy).get("rules")
     if not (rules and isinstance(rules, list) and isinstance(rule := rules[number], dict)):
@@ -450,12 +478,14 @@ def _injected(labels: Mapping[str, str]) -> Proxy | None:
 
 
 def _is_not_http(entry: Object) -> bool:
+    """Returns whether Istio treats a Service port as TCP, from its ``appProtocol``, name or number."""
     protocol = (entry.get("appProtocol") or entry.get("name") or "").lower().partition("-")[0]
     is_http = protocol in {"http", "http2", "grpc", "kubernetes.io/h2c"}
     return protocol in NOT_HTTP or (not is_http and entry["port"] in SERVER_FIRST_PORTS)
 
 
 def _reads_request(condition: Condition) -> bool:
+    """Returns whether a condition depends on the request, such as on its path or method."""
     variables = (atom.variable for atom in atoms(condition) if isinstance(atom, Comparison))
     return any(
         variable.attribute == "request" and variable != AUTHENTICATED.variable

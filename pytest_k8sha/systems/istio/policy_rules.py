@@ -62,7 +62,10 @@ WELL_FORMED = all_of(
 
 @dataclass(frozen=True)
 class RuleReader:
-    """``trust_domains`` are that of the mesh and its aliases."""
+    """Converts the rules of one AuthorizationPolicy into conditions, as one `Filter` evaluates them.
+
+    ``trust_domains`` are that of the mesh and its aliases.
+    """
 
     policy: str
     namespace: str
@@ -75,6 +78,8 @@ class RuleReader:
         sources = [_fields(entry.get("source")) for entry in rule.get("from") or ()]
         operations = [_fields(entry.get("operation")) for entry in rule.get("to") or ()]
         when = _fields_of_when(rule)
+        # If the filter cannot see an attribute, such as the path on a TCP port, Istio drops an
+        # ALLOW rule. From a DENY rule it drops only that attribute.
         if self.allows:
             for fields in (*sources, *operations, when):
                 if any(self._is_invisible(key) for key, _, _ in fields):
@@ -89,6 +94,7 @@ class RuleReader:
         return all_of([*parts, *doubts])
 
     def _is_invisible(self, key: str) -> bool:
+        """Returns whether the filter cannot see an attribute."""
         if self.filter == "ztunnel" and key in {"remote.ip", "connection.sni"}:
             return True
         return self.filter != "http" and key.startswith("request.")
@@ -105,6 +111,7 @@ class RuleReader:
         return all_of(parts)
 
     def _match(self, key: str, value: str) -> Condition:
+        """Returns when an attribute, such as ``source.ip``, matches one value."""
         if key in {
             "source.principal",
             "source.namespace",
@@ -132,6 +139,7 @@ class RuleReader:
         return Unknown(f"the value of {key} in {self.policy}")
 
     def _identity(self, key: str, value: str) -> Condition:
+        """Returns when the identity in the client's certificate matches one value."""
         if key == "source.principal":
             return BySourceNamespace(partial(_principal, value, self.trust_domains))
         if key == "source.trustDomain":
@@ -171,6 +179,7 @@ def _fields_of_when(rule: Object) -> list[_Field]:
 
 
 def _pattern(variable: Variable, value: str) -> Comparison:
+    """Converts Istio's string match, in which ``*`` is a wildcard only at the start or the end."""
     if value == "*":
         return Comparison(variable, "exists")
     if value.startswith("*"):
@@ -184,6 +193,7 @@ def _pattern(variable: Variable, value: str) -> Comparison:
 def _principal(value: str, trust_domains: Sequence[str], namespace: str) -> Condition:
     """Returns for which service accounts of a namespace ``DOMAIN/ns/NAMESPACE/sa/ACCOUNT`` matches the value."""
     domain, _, rest = value.partition("/")
+    # In a whole principal, cluster.local and the aliases stand for the mesh's trust domain.
     if value.count("/") == 4 and domain in {"cluster.local", *trust_domains}:
         value = f"{trust_domains[0]}/{rest}"
 

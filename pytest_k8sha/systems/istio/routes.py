@@ -1,4 +1,9 @@
-"""Rules for VirtualServices and Gateways."""
+"""Rules for VirtualServices and Gateways.
+
+Istio tries the routes of a VirtualService in order, and uses the first that matches. A missing
+object is an error on a cluster. In manifests it is at most a warning unless they prove the mistake,
+because the object may be applied from elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +57,7 @@ _ADDED_LABELS = ("istio.io/", "kubernetes.io/", "-hash")
     kinds=[(NETWORKING, "VirtualService")],
 )
 def virtual_service(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks the Gateways that a VirtualService names, and each of its routes."""
     mesh = mesh_of(scope)
     at = FieldPath(obj, ("spec",))
     yield from _binding_mistakes(obj, mesh)
@@ -159,6 +165,7 @@ def _unserved_hosts(
 
 
 def _claims_without_token(obj: Object, gateway: Object, mesh: MeshObjects) -> Iterator[Finding]:
+    """Finds a route that matches the claims of a token, although nothing validates tokens."""
     if "@request.auth.claims" in str(obj["spec"]) and not mesh.scope.anywhere(
         SECURITY, "RequestAuthentication"
     ):
@@ -253,6 +260,7 @@ def _target_mistakes(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterato
 
 
 def _mirror_mistakes(route: Object, mesh: MeshObjects, at: FieldPath) -> Iterator[Finding]:
+    """Checks the destinations to which a route mirrors requests, and whether it mirrors writes."""
     mirrors = []
     for index, entry in enumerate(route.get("mirrors") or []):
         mirrors.append((entry["destination"], at / "mirrors" / index))
@@ -399,6 +407,7 @@ def _empty_subset(
 
 
 def _http_option_mistakes(route: Object, at: FieldPath) -> Iterator[Finding]:
+    """Checks the action, the injected faults and the retries of an HTTP route."""
     actions = [key for key in ("route", "redirect", "directResponse", "delegate") if route.get(key)]
     if len(actions) != 1:
         message = f"the route has {' and '.join(actions) or 'no action'}"
@@ -436,6 +445,7 @@ def _http_option_mistakes(route: Object, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(REFUSED, NEVER_MATCHES, kinds=[(NETWORKING, "Gateway")])
 def gateway(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Checks that the port of each server is exposed, and that its TLS settings suit its protocol."""
     services = _services_of_gateway(obj, scope)
     exposed_ports = set()
     for service in services:

@@ -1,4 +1,4 @@
-"""How the mesh trials configure Istio, in sidecar mode."""
+"""How the mesh experiments configure Istio, in sidecar mode."""
 
 from __future__ import annotations
 
@@ -31,7 +31,10 @@ class Istio(ServiceMesh):
     api_group = "security.istio.io"
 
     def enrollment(self, cluster: Cluster) -> Enrollment:
-        """Uses the default revision if there is one, and otherwise the last by name."""
+        """Returns the labels that put a namespace and its pods into the mesh.
+
+        It uses the default revision if there is one, and otherwise the last by name.
+        """
         resource = cluster.resource(
             "admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration"
         )
@@ -46,6 +49,7 @@ class Istio(ServiceMesh):
                 f"cluster {cluster.name} has no webhook that injects Istio's sidecar"
             )
 
+        # The webhook of the default revision selects namespaces by istio-injection=enabled.
         has_default = any("'enabled'" in selector for _, selector in injectors)
         revision = max(labels.get(REVISION, "") for labels, _ in injectors)
         return Enrollment(
@@ -61,10 +65,10 @@ class Istio(ServiceMesh):
         return any(container["name"] == "istio-proxy" for container in containers)
 
     def allow_all(self, service: MeshService) -> list[Object]:
-        return _access(service, "PERMISSIVE", {})
+        return _access_policies(service, "PERMISSIVE", {})
 
     def require_mtls(self, service: MeshService) -> list[Object]:
-        return _access(service, "STRICT", {})
+        return _access_policies(service, "STRICT", {})
 
     def allow_only(
         self, service: MeshService, account: str, method: str, path: str
@@ -74,14 +78,14 @@ class Istio(ServiceMesh):
             "from": [{"source": source}],
             "to": [{"operation": {"methods": [method], "paths": [path]}}],
         }
-        return _access(service, "STRICT", rule)
+        return _access_policies(service, "STRICT", rule)
 
     def require_token(self, service: MeshService, issuer: str, jwks: str) -> list[Object]:
         return [
             service.object(
                 SECURITY, "RequestAuthentication", {"jwtRules": [{"issuer": issuer, "jwks": jwks}]}
             ),
-            *_access(
+            *_access_policies(
                 service, "STRICT", {"from": [{"source": {"requestPrincipals": [f"{issuer}/*"]}}]}
             ),
         ]
@@ -128,7 +132,7 @@ class Istio(ServiceMesh):
         return [(pod, "discovery") for pod in running if not is_being_deleted(pod)]
 
 
-def _access(service: MeshService, mode: str, rule: Mapping[str, object]) -> list[Object]:
+def _access_policies(service: MeshService, mode: str, rule: Mapping[str, object]) -> list[Object]:
     """Policies for the whole namespace. They replace the mesh's mTLS mode, and add to its ALLOW policies."""
     return [
         service.object(SECURITY, "PeerAuthentication", {"mtls": {"mode": mode}}),
@@ -143,21 +147,26 @@ def remote_secrets(cluster: Cluster) -> set[str]:
 
 
 def _require_one_mesh(first: Cluster, second: Cluster) -> None:
-    """A cluster without its own istiod does not show its id, but it has the root certificate of its primary."""
-    discovered = remote_secrets(first), remote_secrets(second)
-    if not any(discovered):
+    """Raises `NotEvaluated` unless the two clusters are in one mesh.
+
+    A cluster without its own istiod does not show its id, but it has the root certificate of its
+    primary.
+    """
+    seen_by_first = remote_secrets(first)
+    seen_by_second = remote_secrets(second)
+    if not (seen_by_first or seen_by_second):
         raise NotEvaluated("neither cluster has a remote secret, so they are not in one mesh")
     if not (
-        discovered[0] & _ids(second)
-        or discovered[1] & _ids(first)
-        or _roots(first) & _roots(second)
+        seen_by_first & _cluster_ids(second)
+        or seen_by_second & _cluster_ids(first)
+        or _root_certificates(first) & _root_certificates(second)
     ):
         raise NotEvaluated(
             "no remote secret names the other cluster, and they have different root certificates"
         )
 
 
-def _ids(cluster: Cluster) -> set[str]:
+def _cluster_ids(cluster: Cluster) -> set[str]:
     """Returns the cluster IDs that the pods of istiod are started with."""
     ids = set()
     for pod in cluster.resource("v1", "Pod").list(labels="app=istiod"):
@@ -168,7 +177,7 @@ def _ids(cluster: Cluster) -> set[str]:
     return ids
 
 
-def _roots(cluster: Cluster) -> set[str]:
+def _root_certificates(cluster: Cluster) -> set[str]:
     """Returns the root certificates that istiod publishes in the namespaces."""
     config_maps = cluster.resource("v1", "ConfigMap").list(
         fields="metadata.name=istio-ca-root-cert"

@@ -80,7 +80,7 @@ class TwoWriters(Service):
 class Forgets(Service):
     """Says that the others have everything, and sends them nothing but what comes next."""
 
-    def _levelled(self, *_: object) -> bool:
+    def _sync_peer(self, *_: object) -> bool:
         return True
 
 

@@ -84,6 +84,7 @@ class ExampleEnvironment:
         with self._stack as stack:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             names = list(self._clusters)
+            # Three ports are shared. Each member has its own port, and three links.
             hold = ports.reserve(Settings.from_environment().state / "ports", 3 + 4 * len(names))
             stack.callback(hold.release)
             free = iter(hold.ports)
@@ -91,6 +92,8 @@ class ExampleEnvironment:
             control = next(free)
             fault_port = next(free)
             member_ports = {name: next(free) for name in names}
+            # A link forwards (its port, the target's port), so that a fault can cut it: from the
+            # gate to a member, from a member to the gate, and from a member to its peer.
             ends = {f"to {name}": (next(free), member_ports[name]) for name in names}
             ends |= {f"from {name}": (next(free), control) for name in names}
             ends |= {
@@ -130,7 +133,7 @@ class ExampleEnvironment:
                     token.read_text(),
                 )
 
-            self._gate(stack)
+            self._start_gate(stack)
             self._stack = stack.pop_all()
         return self
 
@@ -167,7 +170,8 @@ class ExampleEnvironment:
         file.write_text(json.dumps(asdict(settings)))
         self._members[name] = self._run(stack, name, [*self._argv, str(file)])
 
-    def _gate(self, stack: ExitStack) -> None:
+    def _start_gate(self, stack: ExitStack) -> None:
+        """Starts the reference mechanism, and waits until the preferred member is active."""
         plan = self._folder / "gate.yaml"
         gate = self._run(
             stack, "gate", [sys.executable, "-m", "pytest_k8sha.cli", "failover", "gate", str(plan)]
@@ -221,8 +225,11 @@ class ExampleEnvironment:
             cluster.delete_namespace(namespace, wait=False)
 
     def _answer(self, request: Request) -> Response:
-        """``POST /MEMBER/service|path|answers?is=lost`` or ``is=there``. ``GET /seen`` imitates a stale health
-        check."""
+        """Injects or ends a fault of the plan.
+
+        ``POST /MEMBER/service|path|answers?is=lost`` or ``is=there``. ``GET /seen`` imitates a
+        stale health check.
+        """
         if request.path == "/seen":
             return Response(body=f"all was well {request.query.get('nonce', '')}")
 

@@ -58,12 +58,12 @@ class ConfigMapRecords:
     def __init__(self, client: Client, namespace: str, timeout: float) -> None:
         self._client = client
         self._timeout = timeout
-        self._space = f"/api/v1/namespaces/{namespace}"
-        self._path = f"{self._space}/configmaps"
+        self._namespace_path = f"/api/v1/namespaces/{namespace}"
+        self._path = f"{self._namespace_path}/configmaps"
 
     def well(self) -> None:
         """Performs an etcd quorum read as a health check."""
-        self._client.request("GET", self._space, timeout=self._timeout)
+        self._client.request("GET", self._namespace_path, timeout=self._timeout)
 
     def put(self, name: str, text: str) -> None:
         meta = {"name": name, "labels": {BOOK: name.rpartition("-")[0]}}
@@ -76,11 +76,8 @@ class ConfigMapRecords:
 
     def get(self, name: str) -> str | None:
         with ApiError.suppress(404):
-            return str(
-                self._client.request("GET", f"{self._path}/{name}", timeout=self._timeout)["data"][
-                    "text"
-                ]
-            )
+            config_map = self._client.request("GET", f"{self._path}/{name}", timeout=self._timeout)
+            return str(config_map["data"]["text"])
         return None
 
     def all(self, book: str = "") -> dict[str, str]:
@@ -97,7 +94,11 @@ class ConfigMapRecords:
 
 
 class Service:
-    """A member's request handling and replication."""
+    """A member's request handling and replication.
+
+    ``shelf`` holds its records, ``right`` is its write lease, and ``door`` is the barrier that
+    pauses writes.
+    """
 
     def __init__(self, settings: Settings, shelf: ConfigMapRecords) -> None:
         self.settings = settings
@@ -108,9 +109,9 @@ class Service:
         """The term in which every write is replicated before it is acknowledged; 0 if they are not."""
         self._owed: dict[str, str] = {}
         """Records that were written while the other members catch up, which they may be missing."""
-        self._pause = _RESYNC_DELAYS[0]
-        self._since = 0.0
-        self._rest = clock.Deadline(0.0)
+        self._sync_delay = _RESYNC_DELAYS[0]
+        self._in_sync_since = 0.0
+        self._next_sync = clock.Deadline(0.0)
         self._seen = 0
 
     def write(self, name: str, text: str) -> bool:
@@ -123,32 +124,38 @@ class Service:
             self.shelf.put(name, text)
             if self.copying != term:
                 self._owed[name] = text  # after the put, so it is either in our listing or here
-            elif not self._copied(term, {name: text}) and self.copying:
+            elif not self._replicate(term, {name: text}) and self.copying:
                 # Only the first failed write reports it.
-                self._behind()
+                self._back_off()
 
+            # A write that was not replicated is acknowledged only once the arbiter knows that the
+            # other members are out of sync.
             if self.copying != term and not (self.right.alone or self.right.renew(level=False)):
                 return False
             return self.right.held() == term
 
-    def _behind(self) -> None:
+    def _back_off(self) -> None:
         """Backs off after a failed replication: a member that often falls behind slows down users' writes."""
-        steady = self.copying and clock.now() - self._since > _BACKOFF_RESET
-        self._pause = _RESYNC_DELAYS[0] if steady else min(2 * self._pause, _RESYNC_DELAYS[1])
-        self._rest = clock.Deadline(self._pause)
+        steady = self.copying and clock.now() - self._in_sync_since > _BACKOFF_RESET
+        self._sync_delay = (
+            _RESYNC_DELAYS[0] if steady else min(2 * self._sync_delay, _RESYNC_DELAYS[1])
+        )
+        self._next_sync = clock.Deadline(self._sync_delay)
         self.copying = 0
 
-    def _copied(self, term: int, records: dict[str, str]) -> bool:
+    def _replicate(self, term: int, records: dict[str, str]) -> bool:
         """Replicates records within half of the request timeout, since a user waits for both the write and its
         copies."""
         timeout = self.settings.timeout / 2
         return all(
-            self._sent(url, "PUT", records, term, timeout) for url in self.settings.peers.values()
+            self._send_records(url, "PUT", records, term, timeout)
+            for url in self.settings.peers.values()
         )
 
-    def _tell(
+    def _request_peer(
         self, url: str, method: str, path: str, term: int, text: str = "", timeout: float = 0.0
     ) -> int:
+        """Sends a request to another member. Returns the status, or 0 if there is no response."""
         headers = {**self.settings.headers, "X-Term": str(term)}
         timeout = timeout or self.settings.timeout
         try:
@@ -163,27 +170,27 @@ class Service:
         few records."""
         term = self.right.held()
         peers = self.settings.peers
-        if not term or self.copying == term or not self._rest.passed:
+        if not term or self.copying == term or not self._next_sync.passed:
             return
 
         self._owed.clear()  # what was written before is in our own list below
-        if not all(self._levelled(url, term) for url in peers.values()):
+        if not all(self._sync_peer(url, term) for url in peers.values()):
             return
 
         while len(self._owed) > _MAX_BLOCKING_COPIES:
             pending = dict(self._owed.popitem() for _ in range(len(self._owed)))
-            if not all(self._sent(url, "PUT", pending, term) for url in peers.values()):
+            if not all(self._send_records(url, "PUT", pending, term) for url in peers.values()):
                 return
 
         with self.door.closed():
-            if self._copied(term, self._owed):
+            if self._replicate(term, self._owed):
                 self.copying = term
-                self._since = clock.now()
+                self._in_sync_since = clock.now()
                 self.right.renew(level=True)
             else:
-                self._behind()
+                self._back_off()
 
-    def _levelled(self, url: str, term: int) -> bool:
+    def _sync_peer(self, url: str, term: int) -> bool:
         """Sends a peer the records that it is missing, and deletes those that only it has: they were never
         acknowledged."""
         theirs = self._digests(url)  # first: a concurrent write reaches our store before theirs
@@ -193,17 +200,22 @@ class Service:
         ours = self.shelf.all()
         identical = {name for name in ours.keys() & theirs if theirs[name] == _digest(ours[name])}
         # Records are immutable, so those that differ are deleted first.
-        return self._sent(
+        return self._send_records(
             url, "DELETE", dict.fromkeys(theirs.keys() - identical, ""), term
-        ) and self._sent(url, "PUT", {name: ours[name] for name in ours.keys() - identical}, term)
+        ) and self._send_records(
+            url, "PUT", {name: ours[name] for name in ours.keys() - identical}, term
+        )
 
-    def _sent(
+    def _send_records(
         self, url: str, method: str, records: dict[str, str], term: int, timeout: float = 0.0
     ) -> bool:
         """Sends records, and returns whether all arrived. Those that did need not be sent again."""
 
         def send(name: str) -> bool:
-            return self._tell(url, method, f"/copies/{name}", term, records[name], timeout) == 200
+            return (
+                self._request_peer(url, method, f"/copies/{name}", term, records[name], timeout)
+                == 200
+            )
 
         if len(records) < 2:  # a single user write needs no thread pool
             return all(map(send, records))
@@ -223,12 +235,12 @@ class Service:
             return None
 
     def answer(self, request: Request) -> Response:
-        response = self._answered(request)
+        response = self._dispatch(request)
         return Response(
             response.status, response.body, {**response.headers, "X-Member": self.settings.member}
         )
 
-    def _answered(self, request: Request) -> Response:
+    def _dispatch(self, request: Request) -> Response:
         try:
             match request.path.strip("/").split("/"):
                 case ["health"]:
@@ -243,7 +255,7 @@ class Service:
                 ):
                     return Response(401, "this is for the arbiter and the other members")
                 case ["right"]:
-                    return self._right(request.query.get("held") == "yes")
+                    return self._answer_lease_change(request.query.get("held") == "yes")
                 case ["copies", *rest]:
                     return self._copy(request, *rest)
         except K8shaError as error:
@@ -251,7 +263,10 @@ class Service:
         return Response(404, "no such path")
 
     def _book(self, request: Request, book: str, number: str = "") -> Response:
-        """Only the lease holder serves reads, because another member may be behind."""
+        """Handles a user's request to write, read or delete the records of a ledger.
+
+        Only the lease holder serves reads, because another member may be behind.
+        """
         name = f"{book}-{number}"
         term = self.right.held()
         if request.method == "PUT" and number:
@@ -264,7 +279,7 @@ class Service:
         if request.method == "DELETE" and term and not number:
             self.shelf.clear(book)
             for url in self.settings.peers.values():
-                self._tell(url, "DELETE", f"/copies/{book}-*", term)
+                self._request_peer(url, "DELETE", f"/copies/{book}-*", term)
         elif number:
             body = self.shelf.get(name)
         else:
@@ -276,7 +291,7 @@ class Service:
             return Response(404, "no such record")
         return Response(body=body)
 
-    def _right(self, granted: bool) -> Response:  # noqa: FBT001 - as the arbiter says it
+    def _answer_lease_change(self, granted: bool) -> Response:  # noqa: FBT001 - as the arbiter says it
         if granted:
             return Response(200 if self.right.renew() else 409)
         with self.door.closed():
@@ -284,6 +299,7 @@ class Service:
         return Response()
 
     def _copy(self, request: Request, name: str = "") -> Response:
+        """Handles replication: lists the digests of all records, or applies a peer's change."""
         if not name:
             return Response(body={name: _digest(text) for name, text in self.shelf.all().items()})
 

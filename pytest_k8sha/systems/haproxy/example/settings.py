@@ -7,8 +7,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Settings:
-    """``private`` is the run's folder (0700) for credential files; it is removed with the run, however this process
-    exits. ``arbiter`` and ``peers`` are URLs; ``timeout`` applies to this member's requests, in seconds."""
+    """What one member needs to reach its cluster, the arbiter and its peers.
+
+    ``private`` is the run's folder (0700) for credential files; it is removed with the run, however
+    this process exits. ``arbiter`` and ``peers`` are URLs; ``timeout`` applies to this member's
+    requests, in seconds.
+    """
 
     member: str
     listen: str

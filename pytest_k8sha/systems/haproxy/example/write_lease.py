@@ -20,8 +20,8 @@ class WriteLease:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._lock = threading.Lock()
-        self._level = False
-        self._word = ""
+        self._peers_in_sync = False
+        self._nonce = ""
         """The nonce of the arbiter's latest response. The next request returns it, which exposes delayed requests."""
         self.term = 0
         self.until = 0.0
@@ -36,16 +36,16 @@ class WriteLease:
         """Acquires or renews the lease, and reports whether the others are in sync (``level``; None keeps the last
         value). Returns true if the lease was granted, so the arbiter has the report."""
         with self._lock:
-            self._level = self._level if level is None else level
-            if self._level:
+            self._peers_in_sync = self._peers_in_sync if level is None else level
+            if self._peers_in_sync:
                 self.alone = False  # from the moment when the arbiter may receive the report
 
             started = clock.now()
             request = {
                 "member": self._settings.member,
                 "term": self.term,
-                "level": list(self._settings.peers) if self._level else [],
-                "word": self._word,
+                "level": list(self._settings.peers) if self._peers_in_sync else [],
+                "word": self._nonce,
             }
             url = f"{self._settings.arbiter}/lease"
             timeout = self._settings.timeout
@@ -62,18 +62,19 @@ class WriteLease:
                 self.until = min(self.until, clock.now())
                 return False
 
-            self._word = lease["word"]
+            self._nonce = lease["word"]
             if lease["term"] != self.term:
                 # Each term starts with no member in sync.
                 self.term = lease["term"]
-                self._level = False
+                self._peers_in_sync = False
 
-            self.alone = not self._level
+            self.alone = not self._peers_in_sync
             # Counted from the request: the arbiter counts from its response, which is later.
             self.until = started + lease["seconds"]
             return True
 
     def end(self) -> None:
+        """Gives up the lease before it expires."""
         with self._lock:
             self.until = min(self.until, clock.now())
 
@@ -88,6 +89,7 @@ class WriteBarrier:
 
     @contextmanager
     def through(self) -> Iterator[None]:
+        """Surrounds one write. Waits while the barrier is closed."""
         with self._change:
             self._change.wait_for(lambda: not self._closed)
             self._inside += 1
@@ -101,6 +103,7 @@ class WriteBarrier:
 
     @contextmanager
     def closed(self) -> Iterator[None]:
+        """Runs a block while no write is in progress."""
         with self._change:
             self._change.wait_for(lambda: not self._closed)
             self._closed = True
