@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.problems import Problem
 
 LISTED = 200
+"""The most finding ids that an error message lists."""
 
 
 @click.command("accept")
@@ -132,7 +133,10 @@ def accept(
 
 
 def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
-    """A single namespace is also that of the objects without one, as for ``k8sha lint``."""
+    """Lints manifests, and returns their findings as a report.
+
+    A single namespace is also that of the objects without one, as for ``k8sha lint``.
+    """
     from pytest_k8sha.cli.lint import run_linter
     from pytest_k8sha.reports.lint.problems import report_of
     from pytest_k8sha.reports.selection import Selection
@@ -148,7 +152,7 @@ def _finding(reference: str, model: ReportModel) -> Offender | None:
     matching = index(
         o
         for o in offenders(model)
-        # Its id without a cause code.
+        # The last one is the id that the finding would have without a cause code.
         if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}
     )
     matching = matching or {
@@ -167,6 +171,7 @@ def _finding(reference: str, model: ReportModel) -> Offender | None:
 
 
 def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
+    """Raises `UsageError` for a failure without a subject, which no exception can accept."""
     if not all(offender.subject for offender in findings):
         raise UsageError(
             "this failure has no subject, and the rest of the test did not run",
@@ -218,6 +223,7 @@ def _for_problems(
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:
+    """Prints the findings with their ids, the most severe first."""
     from pytest_k8sha.reports.findings import index
     from pytest_k8sha.reports.model import severity_rank
 
@@ -269,6 +275,7 @@ def _required(option: str, value: str | None) -> str:
 
 
 def _user() -> str:
+    """Returns the name of the current user, who is the default owner of an exception."""
     import getpass
 
     try:

@@ -108,13 +108,15 @@ class App(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
         if cmd_name not in COMMANDS:
             return None
-        module = importlib.import_module(f"pytest_k8sha.cli.{COMMANDS[cmd_name][0]}")
+        module_name, _ = COMMANDS[cmd_name]
+        module = importlib.import_module(f"pytest_k8sha.cli.{module_name}")
         command: click.Command = getattr(module, cmd_name)
         return command
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Finds the command of a command line. For an unknown name, it suggests the closest one."""
         if args and args[0] not in COMMANDS and not args[0].startswith("-"):
             suggestions = get_close_matches(args[0], COMMANDS, n=1)
             hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
@@ -151,7 +153,7 @@ class App(click.Group):
             KeyboardInterrupt,
             BrokenPipeError,
         ):
-            raise
+            raise  # click or `run` handles these
         except Exception as error:  # noqa: BLE001 - the top-level error handler
             _fail(ctx, error, describe(error), K8shaError.exit_code)
 
@@ -176,6 +178,7 @@ class App(click.Group):
 
 
 def _fail(ctx: click.Context, error: Exception, message: str, code: int) -> NoReturn:
+    """Prints an error, also as JSON after ``--json``, and exits with ``code``."""
     if ctx.meta.get(DEBUG):
         import traceback
 

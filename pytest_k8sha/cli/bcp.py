@@ -42,6 +42,7 @@ _records = click.option(
 def _load(
     paths: Sequence[Path], records: Sequence[Path], today: datetime | None
 ) -> tuple[Files, History, date]:
+    """Returns the continuity files, the history from the records, and the day as of which they are evaluated."""
     from pytest_k8sha.disaster_recovery.continuity import files, review
 
     day = (today or clock.wall()).date()
@@ -53,6 +54,7 @@ def _load(
 
 
 def _history(records: Sequence[Path], day: date, checks: set[str]) -> History:
+    """Reads the history of drills and checks, and warns about damaged records."""
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.disaster_recovery.continuity import history
 
@@ -130,6 +132,7 @@ def check(
             console.say(one_line(f"note: {note}"))
 
         count = plural(len(findings), "finding")
+        # `counts` has the services, the drills and the improvements, in this order.
         services, drills, entries = (plural(number, name) for name, number in opened.counts.items())
         console.say(f"{count} as of {day} in {services}, {drills} and {entries}")
         if is_empty:
@@ -154,6 +157,7 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
     from pytest_k8sha.disaster_recovery.continuity import files, follow_up
 
     paths = paths or (Path(),)
+    # The last file may not exist yet.
     checks = files.load([*paths[:-1], *filter(Path.exists, paths[-1:])]).checks
     lines = follow_up.update(paths, _history(records, clock.wall().date(), checks))
     console.say("\n".join(map(one_line, lines)) or "no improvement is open")

@@ -114,6 +114,7 @@ chaos.add_command(chaos_run.run)
 
 
 def _bundle(schemas: Path | None) -> Bundle | None:
+    """Returns the schemas in a folder of CRDs. None stands for the bundled ones."""
     from pytest_k8sha.rules.lint.chaos_linters import load_schemas
 
     return load_schemas(schemas) if schemas is not None else None

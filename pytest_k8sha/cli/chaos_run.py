@@ -150,6 +150,7 @@ def _run(
     *,
     control: bool,
 ) -> dict[str, Any]:
+    """Runs the experiments under the live view. Returns the comparison with the control phase, if there was one."""
     from pytest_k8sha.cli.chaos_view import View
     from pytest_k8sha.faults.chaos.runner import Trial
 
@@ -201,6 +202,7 @@ def _cluster(
         provisioner.provide(folder, spec)
         yield Fleet.open(folder, registry)[next(iter(spec.clusters))], folder.journal
     finally:
+        # A first Ctrl-C must not interrupt the removal of the faults.
         interruption.hold()
         remains += sweep(folder.path, settings, registry, lambda _: None, ways=WAYS).remains
         remains += [
@@ -217,6 +219,7 @@ def _cluster(
 
 
 def _show(summary: dict[str, Any]) -> None:
+    """Prints the findings, the measurements and the verdict."""
     for finding in summary["findings"]:
         console.say(f"{finding['verdict']}: {finding['subject']}: {finding['seen']}")
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.sample import Sample
 
 KEY = "a"
+"""The key that aborts the experiment."""
 COLUMNS, SECOND = 60, 1.0
 """The number of columns of the sparkline, and the seconds per column."""
 BARS = "▁▂▃▄▅▆▇█"
@@ -33,7 +34,7 @@ NONE = "."
 
 
 class View:
-    """The view, as a context manager. The abort key triggers ``hand``."""
+    """Shows running experiments, as a context manager. The abort key triggers ``hand``."""
 
     def __init__(
         self, cluster: str, orders: Sequence[ExperimentSpec], probe: Probe | None, hand: ManualAbort
@@ -131,13 +132,14 @@ class View:
         return Group(*lines)
 
     def _probe_lines(self) -> list[str]:
+        """Returns the sparkline of the probe, and its measurements so far."""
         if self._probe is None:
             return []
         samples = self._probe.samples()
         left = budget_left(self._probe)
         return [
             f"{sparkline(samples, clock.now())}  {self._probe.target.name}",
-            f"{figures(self._probe)}{left and '; ' + left}",
+            f"{figures(self._probe)}; {left}" if left else figures(self._probe),
         ]
 
 

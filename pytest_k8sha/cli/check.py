@@ -94,8 +94,10 @@ def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
 
 def cluster_name(context: str) -> str:
     """Returns a valid name for reports and exceptions. Drops the account, region or user that providers put first."""
-    last = (
-        context.rpartition("_")[2] if context.startswith("gke_") else re.split("[/@]", context)[-1]
-    )
+    if context.startswith("gke_"):  # gke_PROJECT_LOCATION_NAME
+        last = context.rpartition("_")[2]
+    else:  # such as arn:aws:eks:REGION:ACCOUNT:cluster/NAME, or USER@NAME
+        last = re.split("[/@]", context)[-1]
+
     name = re.sub("[^a-z0-9]+", "-", last.lower()).lstrip("-0123456789")
     return name[:32].rstrip("-") or "cluster"

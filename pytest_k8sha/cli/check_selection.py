@@ -28,6 +28,7 @@ class Selection:
 
     @property
     def root(self) -> Path:
+        """The folder that node ids are relative to."""
         return bundled("suites").parent if self.bundled else Path.cwd()
 
 

@@ -41,8 +41,11 @@ class Item:
 
     topic: str
     name: str
+    """What was inspected. Items are printed under their ``topic``."""
     state: str
+    """`GOOD`, `WARNING` or `BAD`."""
     seen: str
+    """What the inspection found, for display."""
     remedy: str = ""
 
 
@@ -129,7 +132,8 @@ def _python() -> Iterator[Item]:
 
 
 def _programs(settings: Settings) -> Iterator[Item]:
-    go = _go()
+    """Inspects the programs of a local cluster. A missing one is only a warning if it can be downloaded or built."""
+    go = _go_version()
     finder = _finder(settings, lambda _: None)
     missing = False
     for family in finder.families:
@@ -182,7 +186,7 @@ def _programs(settings: Settings) -> Iterator[Item]:
         remedy = "install Go, or set K8SHA_BIN_DIR to a folder with the programs" if missing else ""
         yield Item("programs", "go", WARNING if missing else GOOD, description, remedy)
 
-    free = _free(settings.cache)
+    free = _free_mib(settings.cache)
     if missing and free is not None and free < BUILD_MIB:
         description = f"{free} MiB free for {settings.cache}"
         yield Item(
@@ -191,6 +195,7 @@ def _programs(settings: Settings) -> Iterator[Item]:
 
 
 def _snapshot_tools(finder: Finder) -> Item:
+    """Inspects the etcd tools. Only the restore suite needs them, so their absence is never *bad*."""
     from pytest_k8sha.clusters.providers.local.components import STORE_TOOLS
 
     name = "etcd snapshot tools"
@@ -223,7 +228,8 @@ def _finder(settings: Settings, progress: Progress) -> Finder:
     return Finder(settings, DEFAULT_KUBERNETES, progress=progress)
 
 
-def _go() -> str:
+def _go_version() -> str:
+    """Returns the version and path of Go. Empty if it is not installed or does not run."""
     from pytest_k8sha.core import processes
 
     path = shutil.which("go")
@@ -237,13 +243,14 @@ def _go() -> str:
 
 
 def _machine(settings: Settings) -> Iterator[Item]:
+    """Inspects the folders for state and cache, the memory, the cores, the ports and the host names."""
     import psutil
 
     for name, folder, variable in (
         ("state", settings.state, "K8SHA_STATE"),
         ("cache", settings.cache, "K8SHA_CACHE"),
     ):
-        base = _existing(folder)
+        base = _nearest_existing(folder)
         if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK)):
             yield Item(
                 "machine",
@@ -254,7 +261,7 @@ def _machine(settings: Settings) -> Iterator[Item]:
             )
             continue
 
-        free = _free(folder)
+        free = _free_mib(folder)
         enough = free is None or free >= DISK_MIB
         remedy = (
             "" if enough else f"free disk space, or set {variable}; a cluster needs {DISK_MIB} MiB"
@@ -285,6 +292,7 @@ def _hostnames() -> Item:
 
 
 def _ports() -> Item:
+    """Reserves and releases the ports of two clusters with one member each."""
     from pytest_k8sha.clusters.providers.local import layout, ports
     from pytest_k8sha.core import temporary
 
@@ -304,6 +312,7 @@ def _ports() -> Item:
 
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
+    """Lists the runs that have not cleaned up: those that were killed, and those that are still running."""
     from pytest_k8sha.clusters.recover import pending
 
     runs = pending(settings)
@@ -319,6 +328,7 @@ def _leftovers(settings: Settings) -> Iterator[Item]:
 
 
 def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
+    """Inspects whether each kept cluster is still alive."""
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 
     provisioner = ClusterProvisioner(settings, registry, lambda _: None)
@@ -369,6 +379,7 @@ def _providers(registry: Registry) -> Iterator[Item]:
 
 
 def _extras() -> Iterator[Item]:
+    """Lists the optional pytest plugins. A missing one is not a problem."""
     from importlib.util import find_spec
 
     for module, extra, use in (
@@ -407,20 +418,21 @@ def probe(settings: Settings, registry: Registry, order: Any) -> dict[str, dict[
     return facts
 
 
-def _existing(folder: Path) -> Path:
+def _nearest_existing(folder: Path) -> Path:
     """Returns the folder, or its nearest parent that exists."""
     return next(path for path in (folder, *folder.parents) if path.exists())
 
 
-def _free(folder: Path) -> int | None:
+def _free_mib(folder: Path) -> int | None:
     """Returns the free space on the folder's disk, in MiB."""
     try:
-        return shutil.disk_usage(_existing(folder)).free // 2**20
+        return shutil.disk_usage(_nearest_existing(folder)).free // 2**20
     except OSError:
         return None
 
 
 def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -> None:
+    """Prints the items by topic, then the capabilities of each probed cluster, then the conclusion."""
     topic = ""
     for item in items:
         if item.topic != topic:
@@ -434,7 +446,7 @@ def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -
         )
 
     for name, facts in probed.items():
-        if "problem" in facts:
+        if "problem" in facts:  # already printed as an item
             continue
         if "made" in facts:
             console.say(f"\ncluster {name} does not exist yet; a run would create it")

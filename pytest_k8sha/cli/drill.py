@@ -26,6 +26,7 @@ def drill() -> None:
 
 
 def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
+    """Loads a drill from a file or by its bundled name. The clusters of the options replace those of the drill."""
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.drills import files
 
@@ -40,11 +41,9 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
             )
         file = examples[str(file)]
 
-    spec = (
-        options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
-        if cluster or fleet
-        else None
-    )
+    spec = None
+    if cluster or fleet:
+        spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
     return files.load(file, spec.clusters if spec else None)
 
 
@@ -74,7 +73,7 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     planned = loaded.duration(longest=False)
     longest = loaded.duration(longest=True)
     if as_json:
-        actions = {row[0]: row[-1] for row in rows}
+        actions = {id_: action for id_, *_, action in rows}
         console.dump(
             {
                 "plan": loaded.plan().model_dump(),
@@ -105,6 +104,7 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
 
 
 def _action(loaded: Drill, location: Location, step: Step) -> str:
+    """Describes in one line what a step does."""
     import yaml
 
     value: Any = step.model_dump(mode="json", by_alias=True, exclude_defaults=True)[step.kind]
@@ -123,7 +123,7 @@ def _action(loaded: Drill, location: Location, step: Step) -> str:
     text = yaml.safe_dump(
         value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6
     )
-    return text.strip()[1:-1]
+    return text.strip()[1:-1]  # without the outer braces or brackets
 
 
 def _preflight(loaded: Drill) -> dict[Location, str]:
@@ -152,6 +152,7 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
             # For the preflight; the guard still allows only reads.
             cluster.ceiling = loaded.ceiling(name)
             cluster.client.get("/version")
+            # Once the drill has changed the cluster, a target that is missing now may exist. That is no error.
             changed = bool(order.apply)
             for location, step in walk(loaded.spec):
                 experiment = loaded.experiments.get(location)
@@ -165,16 +166,12 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
                         )
                 except (UsageError, NotEvaluated) as error:
                     targets[location] = f"refused unless earlier steps change the cluster: {error}"
-                    refusals += (
-                        [] if changed else [f"{loaded.path}: step {step_id(location)}: {error}"]
-                    )
+                    if not changed:
+                        refusals.append(f"{loaded.path}: step {step_id(location)}: {error}")
 
-                changed |= location[0] != "steady_state" and step.kind in {
-                    "apply",
-                    "restore",
-                    "command",
-                    "switch",
-                }
+                can_change_cluster = step.kind in {"apply", "restore", "command", "switch"}
+                if location[0] != "steady_state" and can_change_cluster:
+                    changed = True
 
     if refusals:
         raise UsageError("\n".join(refusals))
@@ -254,7 +251,9 @@ def run(
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
         code = runner.error.exit_code
 
-    click.get_current_context().exit(INTERRUPTED if code and runner.interrupted.is_set() else code)
+    if code and runner.interrupted.is_set():
+        code = INTERRUPTED
+    click.get_current_context().exit(code)
 
 
 @drill.command("answer")

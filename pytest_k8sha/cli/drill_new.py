@@ -23,6 +23,7 @@ SCENARIOS = (
 
 
 def _rto_or_bia(_: click.Context, __: click.Parameter, value: str) -> str:
+    """Validates ``--rto``, which takes a duration or a file."""
     if not durations.seconds(value) and not Path(value).is_file():
         raise click.BadParameter(
             f"{value!r} is neither a duration with a unit, such as 90s or 5m, nor a file"
@@ -31,6 +32,7 @@ def _rto_or_bia(_: click.Context, __: click.Parameter, value: str) -> str:
 
 
 def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
+    """Rejects an approver who is the operator, whatever the case and the spacing of the name."""
     if value.casefold().split() == ctx.params.get("operator", "").casefold().split():
         raise click.BadParameter("the approver must be a different person from the operator")
     return value
@@ -89,6 +91,7 @@ def new(
     document = yaml.load(template)
     document["service"] = Quoted(service)
     document["people"] = {"operator": Quoted(operator), "approver": Quoted(approver)}
+
     objectives = document.get("objectives", {})
     if durations.seconds(rto):
         objectives["rto"] = rto
@@ -104,6 +107,7 @@ def new(
         file.parent.mkdir(parents=True, exist_ok=True)
         if "shop.yaml" in template and not file.with_name("shop.yaml").exists():
             shutil.copyfile(bundled("fixtures", "drills", "shop.yaml"), file.with_name("shop.yaml"))
+        # Loading the draft validates it before it becomes the file.
         with _files.replacing(file, mode=0o644) as draft:
             yaml.dump(document, draft)
             files.load(file, copy_of_file=draft)

@@ -40,6 +40,7 @@ _ESCAPE_SEQUENCE = re.compile(r"\x1b[\[O][0-9;]*.")
 """What a terminal sends for keys such as the arrows."""
 
 ROWS = 8
+"""The most steps that the view shows at once."""
 MARKS = {
     Verdict.PASSED: ("✓", "green"),
     Verdict.FAILED: ("✗", "red"),
@@ -55,9 +56,15 @@ class Keyboard(Poller):
         self._runner = runner
         self._decoder = codecs.getincrementaldecoder("utf-8")("ignore")
         self._question: Question | None = None
-        self.line = self.answer = self.error = ""
+        self.line = ""
+        """What has been typed since the last Enter."""
+        self.answer = ""
+        """The first line, which is kept while the person types their name."""
+        self.error = ""
+        """Why the answer was refused."""
 
     def look(self) -> float:
+        """Handles the keys typed since the last call, and returns the seconds until the next call."""
         with suppress(OSError):  # the terminal may be gone
             ready, _, _ = select.select([sys.stdin], [], [], 0)
             typed = os.read(sys.stdin.fileno(), 4096) if ready else b""
@@ -69,6 +76,7 @@ class Keyboard(Poller):
         return 0.05
 
     def _press(self, key: str) -> None:
+        """Edits the current line with one key. Enter completes the answer, or submits it with the name."""
         context = self._runner.context
         question = next(iter(context.checkpoint.questions()), None) if context else None
         if question != self._question:  # discard input that was typed for another question
@@ -79,7 +87,7 @@ class Keyboard(Poller):
         if context is None or question is None:
             return
 
-        if key in {"\x7f", "\b"}:
+        if key in {"\x7f", "\b"}:  # backspace
             self.line = self.line[:-1]
         elif key not in {"\r", "\n"}:
             if key.isprintable():
@@ -96,7 +104,7 @@ class Keyboard(Poller):
 
 
 class View:
-    """The view, as a context manager that yields the drill's runner."""
+    """Shows a running drill. A context manager that yields the drill's runner."""
 
     def __init__(self, drill: Drill, out: Path) -> None:
         self._runner = Runner(drill, out, self._log)
@@ -111,6 +119,7 @@ class View:
                 Live(get_renderable=self.render, console=self._console, refresh_per_second=4)
             )
             if sys.stdin.isatty():
+                # Keys are read one at a time and without echo, until this callback restores the settings.
                 self._stack.callback(
                     termios.tcsetattr, sys.stdin, termios.TCSAFLUSH, termios.tcgetattr(sys.stdin)
                 )
@@ -130,6 +139,7 @@ class View:
             console.note(line)
 
     def render(self) -> RenderableType:
+        """Returns the current state of the view: the scenario, the tiles, the steps and the open question."""
         drill = self._runner.drill
         context = self._runner.context
         parts: list[RenderableType] = [Text(printable(drill.spec.scenario.strip()))]
@@ -148,6 +158,7 @@ class View:
         return Panel(Group(*parts), title=title, subtitle=footer)
 
     def _manual_step(self, context: Context) -> list[RenderableType]:
+        """Returns a panel for the first open question, or else a line that announces the next one, if there is one."""
         for question in context.checkpoint.questions():
             prompt = commands.command(
                 "k8sha drill answer TEXT --name NAME --step {}", question.step
@@ -244,6 +255,7 @@ def _steps(context: Context) -> Table:
     steps = list(context.recorder.result.steps.values())
     started = [index for index, step in enumerate(steps) if step.started]
     current = max(started, default=0)
+    # Centre the current step, unless that would leave rows empty at the start or the end.
     first = max(0, min(current - ROWS // 2, len(steps) - ROWS))
 
     table = Table("", "step", "", "time", "target", box=None, pad_edge=False)

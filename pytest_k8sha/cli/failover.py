@@ -94,6 +94,7 @@ def failback(plan: Path, cluster: str) -> None:
 
 @contextmanager
 def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan, Mechanism]]:
+    """Yields a plan and its mechanism, with access to the cluster whose object the mechanism patches."""
     from pytest_k8sha.cli.fleet import opened
     from pytest_k8sha.disaster_recovery.failover import plan as plans
     from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
@@ -109,8 +110,10 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
 
 
 def _check_ceiling(cluster: str, impact: Impact) -> None:
-    """Manual commands have no impact ceiling unless the user gives one. Raises `ImpactRefused` before any command is
-    sent."""
+    """Raises `ImpactRefused` if the user gave a ceiling below the impact of a command, before that is sent.
+
+    Manual commands have no impact ceiling unless the user gives one.
+    """
     from pytest_k8sha.clusters import spec
     from pytest_k8sha.clusters.providers.registry import Registry
 

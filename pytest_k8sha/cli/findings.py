@@ -99,7 +99,7 @@ def findings(
         search=search,
     )
     recorded_run.check_clusters(filters.clusters, model)
-    _check_prefixes(filters.prefixes, model)
+    _validate_prefixes(filters.prefixes, model)
 
     if not_evaluated:
         _show_gaps(model, filters, as_json=as_json)
@@ -155,6 +155,7 @@ class _Filters:
 
 
 def _summary(shown: Sequence[Problem], hidden: dict[str, int], arguments: str) -> str:
+    """Returns the line below the list, which counts the problems that are shown and hidden."""
     causes = {problem.cause for problem in shown}
     counts = [plural(len(shown), "problem"), plural(len(causes), "cause")]
     if hidden["filtered"]:
@@ -166,7 +167,7 @@ def _summary(shown: Sequence[Problem], hidden: dict[str, int], arguments: str) -
     return ", ".join(counts) + hint
 
 
-def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
+def _validate_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     """Raises `UsageError` for a check that is not in the run, since an empty list would look like a pass."""
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
@@ -181,6 +182,7 @@ def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
 
 
 def _contains(problem: Problem, search: str) -> bool:
+    """Whether each word of ``search`` occurs in some text of the problem, in any case."""
     texts = [
         problem.id,
         problem.cause,
@@ -238,6 +240,7 @@ def _problem_line(problem: Problem) -> str:
 
 
 def _patch_state(problem: Problem) -> str:
+    """Returns the label of a problem's patch, such as ``rehearsed partial patch``. Empty if it has no patch."""
     if problem.rehearsal.verdict is Verdict.FAILED:
         return "patch withheld"
 
@@ -268,6 +271,7 @@ def _show_gaps(model: ReportModel, filters: _Filters, *, as_json: bool) -> None:
 
 
 def _gaps_as_json(model: ReportModel) -> dict[str, Any]:
+    """Returns what limits the run: warnings about records and clusters, and the results without a complete verdict."""
     warnings = list(gaps.unreliable(model))
     warnings += [cluster.problem for cluster in model.clusters if cluster.problem]
 

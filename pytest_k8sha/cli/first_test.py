@@ -86,6 +86,7 @@ def test_the_image_starts(cluster, apply):
 
 
 def _literal(value: object) -> str:
+    """Formats a value as Python source. JSON serves for the strings, numbers and mappings that occur here."""
     return json.dumps(value, ensure_ascii=False)
 
 
@@ -151,6 +152,7 @@ def _request(
     meta = manifest["metadata"]
     namespace = meta.get("namespace", "")
     labels = labels_of(template)
+    # A probe and a Service may each give the port by its name or by its number.
     numbers = {port.get("name"): port["containerPort"] for port in container.get("ports") or []}
     probed: int | str = numbers.get(get["port"]) or get["port"]
     path = "/" + get.get("path", "/").lstrip("/")
@@ -165,7 +167,9 @@ def _request(
         for port in ports:
             target = port.get("targetPort", port["port"])
             if numbers.get(target, target) == probed:
-                number = port["port"] if len(ports) > 1 else 0
+                number = (
+                    port["port"] if len(ports) > 1 else 0
+                )  # 0: the test need not name the only port
                 return Request(f"service/{service['metadata']['name']}", number, path, namespace)
 
     return Request(f"{manifest['kind'].lower()}/{meta['name']}", probed, path, namespace)

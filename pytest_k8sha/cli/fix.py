@@ -124,6 +124,7 @@ def _write(plan: Plan, out: Path) -> list[Path]:
 
 
 def _summary(plan: Plan, accepted: int) -> str:
+    """Returns the closing line, which counts the fixes and the problems without one."""
     from pytest_k8sha.reports.labels import plural
 
     counts = [plural(len(plan.steps), "fix", "fixes"), f"{len(plan.decisions):,} without a patch"]
@@ -160,6 +161,7 @@ def _plan_lines(plan: Plan, notes: list[str]) -> Iterator[str]:
 
 
 def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
+    """Prints the plan as JSON."""
     from pytest_k8sha.reports.json_export import problems_as_json
 
     steps = [_step_as_json(step) for step in plan.steps]

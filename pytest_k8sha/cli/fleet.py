@@ -129,6 +129,7 @@ def drift(
         )
 
     with opened(states) as clusters:
+        # Every kind that the user named must be readable.
         optional = () if kinds else drifts.optional_kinds()
         reading = drifts.gather(
             clusters, compared_kinds, namespace, timeout=timeout, optional=optional
@@ -192,7 +193,7 @@ def opened(
 
 
 def show(result: Overview) -> None:
-    """Prints the table, the permissions of each context, and the problems."""
+    """Prints the status of the clusters as a table, the permissions of each context, and the problems."""
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.disaster_recovery.multicluster import VERBS, table

@@ -21,7 +21,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.history.nights import Sources
 
 STORE = "k8sha-records"
+"""The default folder of the records of `k8sha nightly`."""
 TRIALS = "k8sha-trials"
+"""The default folder of the records of experiments."""
 SERVICES = 20
 """The maximum rows of the table of service by fault with ``--details``."""
 
@@ -82,7 +84,7 @@ def history(
     from pytest_k8sha.reports.history import json_export, page
     from pytest_k8sha.reports.history.build import build
 
-    # Such as an unset variable.
+    # An unset variable, as in `--team "$TEAM"`, must not select every team.
     if not all(options.split([value]) for value in (*team, *namespace)):
         raise UsageError(
             "a value of --team or --namespace is empty", remedy="give a name, or omit the option"
@@ -118,6 +120,10 @@ def history(
 
 
 def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
+    """Finds the records in each location: a store of `k8sha nightly`, another folder, or one record.
+
+    Raises `UsageError` if there is none.
+    """
     from pytest_k8sha.reports.history.nights import Sources
     from pytest_k8sha.reports.nightly.history import add_store
     from pytest_k8sha.reports.nightly.store import open_store
@@ -174,6 +180,7 @@ def _show_screen(result: History, command: str) -> None:
 
 
 def _opening(result: History) -> list[str]:
+    """Returns the first lines of the output: the headline, the warnings, and the problems by state."""
     from pytest_k8sha.reports.history import text
 
     headline = f"{text.headline(result)}. {text.period(result)}"
@@ -241,6 +248,7 @@ def _changes(result: History) -> Iterator[_Section]:
 
 
 def _fault_counts(table: FaultTable) -> str:
+    """Returns a sentence that counts the services that survived a real fault, and those that failed in one."""
     if not table.rows:
         return "No record names a workload, so there is no table of service by fault."
 

@@ -130,14 +130,14 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
                 system, requirement, _lint_arguments([*repository.sources, applied or ()])
             )
 
+    _, gitlab_pipeline, _, _ = SYSTEMS["gitlab"]
     for path, text in files.items():
-        console.say(
-            f"wrote {path}"
-            if _write(folder / path, text)
-            else f"exists, and was not changed: {path}"
-        )
+        is_written = _write(folder / path, text)
+        console.say(f"wrote {path}" if is_written else f"exists, and was not changed: {path}")
+
+        # A GitLab project has one pipeline file. If it exists, the user must add the job to it.
         if (
-            path == SYSTEMS["gitlab"][1]
+            path == gitlab_pipeline
             and ".gitlab/pytest-k8sha.yml" not in (folder / path).read_text()
         ):
             notes.append(f"add to {path}:\n{text}")
@@ -164,6 +164,7 @@ def _first_test(
     from pytest_k8sha.cli import first_test
     from pytest_k8sha.cli.repository import workloads
 
+    # Without manifests, the test runs the image of the first Dockerfile.
     if applied is None:
         name = _name(repository.root.resolve().name)
         return (
@@ -218,7 +219,9 @@ def _workflow(system: str, requirement: str, lint: str) -> Mapping[Path, str]:
     """Returns the workflow, and this version of the action or template that it uses."""
     text, path, template, folder = SYSTEMS[system]
     used = bundled(*template.split("/"))
-    text += {"github": GITHUB_LINT, "gitlab": GITLAB_LINT}[system] if lint else ""
+    if lint:
+        text += {"github": GITHUB_LINT, "gitlab": GITLAB_LINT}[system]
+
     workflow = text.format(
         package=json.dumps(requirement), tests=TESTS.as_posix(), lint=json.dumps(lint)
     )
@@ -268,6 +271,7 @@ def _installed() -> str:
     origin = json.loads(distribution.read_text("direct_url.json") or "{}")
     url = origin.get("url", "")
     address = urlsplit(url)
+    # The empty alternative matches a URL without a host, and an installation that recorded no URL.
     if address.scheme == "file" or re.fullmatch(r"|localhost|127\..*|::1", address.hostname or ""):
         return ""
 

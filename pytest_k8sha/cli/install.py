@@ -183,6 +183,7 @@ def _nightly_arguments() -> list[str]:
 
 
 def _check_schedule(schedule: str, time_zone: str) -> None:
+    """Raises `UsageError` for a schedule that is invalid or never due, or for an unknown time zone."""
     from zoneinfo import available_timezones
 
     from pytest_k8sha.clusters.kube import cron
@@ -197,11 +198,13 @@ def _check_schedule(schedule: str, time_zone: str) -> None:
             f"invalid schedule ({error})", value=schedule, remedy='e.g. "0 2 * * *"'
         ) from error
 
+    # A machine without a time zone database knows no zones, and then any is accepted.
     if time_zone != "Etc/UTC" and (zones := available_timezones()) and time_zone not in zones:
         raise UsageError("unknown time zone", value=time_zone, remedy="e.g. Europe/Berlin")
 
 
 def _check_names(name: str, namespace: str, cluster: str) -> None:
+    """Raises `UsageError` for an invalid name, or for a namespace that may be in use for something else."""
     from pytest_k8sha.clusters.spec import NAME
 
     for option, value in {

@@ -36,7 +36,7 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     with console.working("creating clusters") as progress:
         provisioner = _provisioner(progress)
         spec = options.read_fleet(cluster, fleet, provisioner.registry)
-        states = _kept(provisioner, spec, progress)
+        states = _create_kept(provisioner, spec, progress)
 
     if cluster or fleet:
         for warning in _ignored_keys(spec, states):
@@ -69,7 +69,7 @@ def _ignored_keys(spec: FleetSpec, states: Mapping[str, ClusterState]) -> Iterat
             yield f"to apply the manifests now, and keep them: {command}"
 
 
-def _kept(
+def _create_kept(
     keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress
 ) -> dict[str, ClusterState]:
     """Creates the clusters. An interruption is reported at once, and deletes the clusters that were being created.
@@ -84,7 +84,7 @@ def _kept(
         except KeyboardInterrupt:
             interruption.hold()
             progress("interrupted: deleting the partly created clusters")
-            creation.exception()
+            creation.exception()  # waits until the creation has ended
             for name in sorted(set(spec.clusters) & (set(keeper.places()) - before)):
                 keeper.drop(name)
                 progress(f"{name}: deleted")
@@ -201,6 +201,7 @@ def _provisioner(progress: Progress) -> ClusterProvisioner:
 
 
 def _plain(state: ClusterState) -> dict[str, Any]:
+    """Returns what identifies a kept cluster, as JSON data."""
     return {
         key: getattr(state, key) for key in ("name", "provider", "kubeconfig", "context", "options")
     }
@@ -220,6 +221,7 @@ def _processes(folder: str) -> tuple[int, int]:
 
 
 def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
+    """Returns the Kubernetes version of a cluster. Empty if its API server does not respond."""
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.core import temporary
     from pytest_k8sha.core.model import Impact, Run

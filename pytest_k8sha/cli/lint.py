@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 
 def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
+    """Tells the error handler that every format except text needs JSON on the standard output."""
     ctx.meta[JSON] = value != "text"
     return value
 
@@ -126,7 +127,7 @@ def lint(
     with garbage_collection.paused():
         result = run()
         fixed: list[LintFinding] = []
-        # A fixed object may have more findings.
+        # An object may have further findings once it is fixed, so lint again until no fix is written.
         while fix:
             classified = _classify(replace(result, notes=[]), rules)
             written = fixes.write(classified.findings)
@@ -142,7 +143,7 @@ def lint(
             earlier = _earlier(result, baseline, str(since), paths, namespace)
         if earlier:
             result.findings += result.renderings.regressions(earlier.renderable)
-        # The default starts faster without the reports.
+        # Classifying imports the reports, which a plain run does without, to start faster.
         if rules or result.is_gate or format_ == "json":
             _classify(result, rules)
         if earlier:
@@ -220,6 +221,7 @@ def _earlier(
 
 
 def _show(result: Result, fixed: list[LintFinding], format_: str) -> None:
+    """Prints the result in the chosen format."""
     from pytest_k8sha.rules.lint import output
     from pytest_k8sha.rules.lint.engine.output import fixed_line, line
 

@@ -99,7 +99,7 @@ def restore_manifests(
         if class_ in completeness.FAILING
     }
     failures |= {str(key): f"refused: {reason}" for key, reason in result.refused.items()}
-    # CI logs are stored too.
+    # The reasons are redacted, because the output may end up in a CI log.
     failures = {name: Redactor().text(reason) for name, reason in failures.items()}
     if as_json:
         console.dump({"applied": result.applied, "counts": counts, "failures": failures})

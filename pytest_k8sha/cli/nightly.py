@@ -168,6 +168,7 @@ def nightly(
     failures = Failures(receivers, console.note)
     with ExitStack() as stack:
         stack.enter_context(failures.notified())
+        # Shards 0 to N-1 check clusters, and shard N reports. Without --shard, this process does both.
         index, shards = _shard(shard, night)
         reporting = not shard or index == shards
         if not reporting:
@@ -220,6 +221,7 @@ def nightly(
         with failures.collected():
             _write_reports(outcome, folder, team_pages=team_pages)
 
+        # If --out cannot be written, the store must still get the reports.
         if failures.errors and folder == out:
             with failures.collected(), temporary.folder() as folder:
                 _write_reports(outcome, folder, team_pages=team_pages)
@@ -297,6 +299,7 @@ def _observer(
     pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
 
     def observe(name: str, record: Path, earlier: Path | None) -> None:
+        # Each process gets a fleet of one cluster.
         if fleet:
             order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
             fleet_file = record.with_name("fleet.json")
@@ -346,6 +349,7 @@ def _check_space(folder: Path, variable: str) -> None:
 
 
 def _is_complete(record: Path) -> bool:
+    """Whether a record exists, and its run ended without an interruption."""
     from pytest_k8sha.core.safety.hash_chain import Reader
 
     return record.exists() and any(
@@ -369,6 +373,7 @@ def _shard(text: str | None, night: str | None) -> tuple[int, int]:
 
 
 def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
+    """Opens the store and returns the night. Raises `UsageError` if its name is invalid or was already reported."""
     from pytest_k8sha.reports.nightly.baseline import NIGHT, Baseline
     from pytest_k8sha.reports.nightly.night import Night
     from pytest_k8sha.reports.nightly.store import open_store
@@ -414,7 +419,10 @@ def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:
 
 
 def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None:
-    """After an error of the run, it prints everything, because the records in ``out`` may be missing."""
+    """Prints the result of the night.
+
+    After an error of the run, it prints everything, because the records in ``out`` may be missing.
+    """
     from pytest_k8sha.reports import summary, terminal
     from pytest_k8sha.reports.nightly import message
 

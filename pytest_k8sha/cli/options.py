@@ -41,6 +41,8 @@ class Seconds(click.FloatRange):
 
 
 def _remember(key: str) -> Callable[[click.Context, click.Parameter, bool], bool]:
+    """Returns a callback that stores a flag in ``ctx.meta``, which all commands of one invocation share."""
+
     def callback(ctx: click.Context, _: click.Parameter, value: bool) -> bool:  # noqa: FBT001 - click's signature
         ctx.meta[key] = bool(value) or bool(ctx.meta.get(key))
         return value
@@ -175,6 +177,7 @@ def results(function: F) -> F:
 def _names(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
 ) -> tuple[str, ...]:
+    """Splits the comma-separated values of an option, and rejects an empty one."""
     # An unset variable in `--team "$TEAM"` must not select every team.
     if any(not split([value]) for value in values):
         raise click.BadParameter("the value is empty")

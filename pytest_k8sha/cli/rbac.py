@@ -111,6 +111,7 @@ def rbac(
     ):
         name = permissions.FIRST_LOOK
 
+    # An empty mapping allows no impersonation. None means that no mapping limits it.
     identities: dict[str, set[str]] | None = {} if first_look else None
     if tenants:
         from pytest_k8sha.rules.tenancy import mapping
@@ -128,6 +129,7 @@ def rbac(
 
 
 def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]) -> None:
+    """Creates the role and an account in the cluster, and writes a kubeconfig for that account to a new file."""
     from pytest_k8sha.clusters import login
     from pytest_k8sha.clusters.kube import kubeconfig
 
@@ -140,6 +142,7 @@ def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]
             remedy="--name k8sha-audit",
         )
 
+    # Create the file first, so that an unusable path is refused before the cluster is changed.
     try:
         path.touch(mode=0o600, exist_ok=False)
     except OSError as error:

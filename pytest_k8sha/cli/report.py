@@ -158,6 +158,7 @@ def _drill_report(
     with_pdf: bool,
     as_json: bool,
 ) -> None:
+    """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.reports import controls, drill, html, pdf
 

@@ -44,11 +44,15 @@ DOCKERFILES = ("Dockerfile", "Containerfile")
 PREFERRED = ("kind", "local", "dev", "development", "test", "ci")
 """Variants that suit a test cluster, the best first."""
 LAST = ("staging", "stage", "prod", "production", "live")
+"""Variants that are chosen only if there is no other."""
 
 
 @dataclass
 class Repository:
-    """Paths are relative to ``root``. Each of the ``sources`` can be applied unchanged; the most suitable is first."""
+    """What a repository can deploy.
+
+    Paths are relative to ``root``. Each of the ``sources`` can be applied unchanged; the most suitable is first.
+    """
 
     root: Path
     sources: list[Paths] = field(default_factory=list)
@@ -190,6 +194,7 @@ def _source_around(file: Path, root: Path, contents: _Contents) -> Paths:
 
 
 def _is_applicable(folder: Path, contents: _Contents) -> bool:
+    """Whether every YAML file below a folder holds manifests, and no object is defined twice."""
     below = [file for file in contents if folder in file.parents]
     return all(contents[file] for file in below) and not _has_duplicates(below, contents)
 
@@ -209,6 +214,7 @@ def _manifests(file: Path) -> list[Manifest]:
     except (FileProblems, OSError):
         return []
 
+    # Except for these, an API group has a dot. Other tools use apiVersion too, as in skaffold/v4.
     native = {"", "apps", "batch", "autoscaling", "policy", "extensions"}
     if not all(group in native or "." in group for group in map(group_of, objects)):
         return []

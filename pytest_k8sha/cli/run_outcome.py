@@ -110,6 +110,7 @@ class RunOutcome:
             console.say(line)
 
     def _exit_reasons(self, code: int) -> list[str]:
+        """Returns the lines that explain the exit code."""
         reasons = "; ".join(self.reasons)
         if self.level == "any":
             from pytest_k8sha.reports.threshold import unproved

@@ -65,12 +65,21 @@ def of(kind: str) -> dict[str, Any]:
         module, _, name = _MODELS[kind].partition(":")
         model_schema = getattr(import_module(module), name).model_json_schema()
     else:
-        model_schema = {"fleet": _fleet, "drill": _drill}.get(kind, lambda: _provider(kind))()
+        model_schema = _composed(kind)
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **model_schema,
         "description": KINDS[kind],
     }
+
+
+def _composed(kind: str) -> dict[str, Any]:
+    """Returns a schema that depends on the installed providers: of a fleet, a drill, or a provider's options."""
+    if kind == "fleet":
+        return _fleet()
+    if kind == "drill":
+        return _drill()
+    return _provider(kind)
 
 
 def _fleet() -> dict[str, Any]:
@@ -95,6 +104,7 @@ def _fleet() -> dict[str, Any]:
         )
 
     order["properties"]["provider"]["enum"] = registry.names
+    # Unlike additionalProperties, unevaluatedProperties also sees the keys that allOf allows.
     order.pop("additionalProperties", None)
     order["unevaluatedProperties"] = False
     _models(schema["$defs"])
@@ -122,6 +132,7 @@ def _models(definitions: dict[str, Any]) -> None:
 
 
 def _drill() -> dict[str, Any]:
+    """Returns the drill schema, whose clusters are those of the fleet schema."""
     from pytest_k8sha.drills.spec import DrillSpec
 
     schema = DrillSpec.model_json_schema()
@@ -132,6 +143,7 @@ def _drill() -> dict[str, Any]:
 
 
 def _provider(name: str) -> dict[str, Any]:
+    """Returns the schema of a provider's options."""
     from pytest_k8sha.clusters.providers.registry import Registry
 
     # Both spellings are read: node-grace and node_grace.

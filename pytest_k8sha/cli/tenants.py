@@ -112,14 +112,14 @@ def collect(
 
     rows: list[dict[str, Any]] = []
     costs: list[dict[str, Any]] = []
-    for name, cluster, described in _described(spec, registry, models):
+    for name, cluster, described in _clusters_with_tenants(spec, registry, models):
         rows += [{"cluster": name, **use.row(limits)} for use in using.uses(cluster, described)]
         if prices:
             costs += [{"cluster": name, **row} for row in using.bills(cluster, described, prices)]
     return rows, costs
 
 
-def _described(
+def _clusters_with_tenants(
     spec: FleetSpec, registry: Registry, models: Any
 ) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
     """Yields each cluster of the fleet with its tenants. Raises `UsageError` if a cluster is missing or has no
@@ -175,7 +175,7 @@ def reach(
     spec = options.read_fleet(cluster, fleet, registry)
     rows: list[dict[str, Any]] = []
     notes: list[dict[str, str]] = []
-    for name, opened_cluster, described in _described(spec, registry, Models()):
+    for name, opened_cluster, described in _clusters_with_tenants(spec, registry, Models()):
         names = [tenant.name for tenant in described]
         for option, value in (("--from", source), ("--to", target)):
             if value and value not in names:

@@ -107,6 +107,7 @@ def verify(
 
 
 def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str, Any]:
+    """Verifies the hash chain of a record. Returns its head and length, with the problems and notes."""
     from pytest_k8sha.core.safety import hash_chain
 
     paths = hash_chain.files(path) if path.is_dir() else [path]

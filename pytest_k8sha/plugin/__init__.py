@@ -77,9 +77,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Rejects a search that would not run. Also applies ``NODE[``, the prefix that ``--skip`` passes to pytest, to a
     test without parameters."""
     for item in items:
-        is_searchable = type(item).__name__ != "TestCaseFunction" and ROOT_FIXTURE in getattr(
-            item, "fixturenames", ()
-        )
+        is_unittest = type(item).__name__ == "TestCaseFunction"
+        is_searchable = not is_unittest and ROOT_FIXTURE in getattr(item, "fixturenames", ())
         if not is_searchable and item.get_closest_marker("k8sha_search"):
             raise pytest.UsageError(
                 f"{item.nodeid}: k8sha_search needs a test function that uses the fixture `cluster`"

@@ -101,6 +101,7 @@ class Chaos:
 
     @property
     def reports(self) -> list[Report]:
+        """The reports of the experiments that have run."""
         return self._trial.reports
 
     def run(self, probe: Probe | None = None, *orders: ExperimentSpec) -> list[Report]:
@@ -140,6 +141,7 @@ class Chaos:
 
     @contextmanager
     def _judging(self, probe: Probe | None) -> Iterator[None]:
+        """Waits for the applied workloads, judges the probe after the block, and records the comparison, if any."""
         self.cluster.await_applied()
         with self._trial.judging(probe, self._judge, compare=self._compare) as metrics:
             yield
@@ -171,6 +173,7 @@ class Chaos:
             self.wanted.abort.fit(probe.rate)
 
     def _selected(self, orders: tuple[ExperimentSpec, ...]) -> tuple[ExperimentSpec, ...]:
+        """Returns the given experiments, or else those of the marker. Raises `UsageError` if there are none."""
         selected = orders or self.wanted.orders
         if not selected:
             remedy = '@pytest.mark.chaos("partition.yaml", objective="downtime <= 5s"), or chaos.run(probe, order)'

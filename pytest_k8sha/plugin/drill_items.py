@@ -25,11 +25,11 @@ class DrillFile(pytest.File):
     def collect(self) -> Iterator[pytest.Item]:
         option = self.config.option
         session = sessions.of(self.config)
-        overrides = (
-            session.spec.clusters
-            if session and (option.k8sha_cluster or option.k8sha_fleet)
-            else None
-        )
+        # Only clusters on the command line replace those of the drill.
+        overrides = None
+        if session and (option.k8sha_cluster or option.k8sha_fleet):
+            overrides = session.spec.clusters
+
         try:
             drill = files.load(self.path, overrides)
         except K8shaError as error:

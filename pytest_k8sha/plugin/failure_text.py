@@ -17,6 +17,7 @@ SHOWN = 20
 """The maximum number of subjects that are shown. The record holds all."""
 WIDTH = 110
 _LABEL = 9
+"""The width of the column of labels."""
 
 
 @dataclass(frozen=True)
@@ -37,6 +38,7 @@ class Body:
 
     @classmethod
     def of(cls, data: Mapping[str, Any], text: str) -> Body:
+        """Returns the body for a result, given as its record line, with the text from `compose`."""
         return cls(text, Crash(data["nodeid"].split("::")[0], 0, cls.message(data)))
 
     @classmethod
@@ -66,8 +68,10 @@ def compose(
     lines = [f"{data['check']}  {data['title']}".strip()]
     location = f"cluster {data['cluster']}" if data["cluster"] else "no specific cluster"
     severity = f", severity {data['severity']}" if data["severity"] else ""
-    location += ", on a copy" if data.get("on_copy") else ""
+    if data.get("on_copy"):
+        location += ", on a copy"
     lines += [f"{location}{severity}: {data['verdict']}", ""]
+
     verdict = Verdict(data["verdict"])
     findings = [f for f in data["findings"] if f["verdict"] == verdict]
     total = max(len(findings), data["subjects"].get(str(verdict), 0))
@@ -93,6 +97,7 @@ def compose(
 def _finding(
     finding: Mapping[str, str], data: Mapping[str, Any], printed: dict[str, str]
 ) -> Iterator[str]:
+    """Yields the lines of one finding. Its rule and remedy are omitted if they are those of the check."""
     yield f"{'✕' if finding['verdict'] == Verdict.FAILED else '?'} {one_line(finding['subject'])}"
     yield from _field("seen", finding["seen"], "  ")
     if finding["rule"] and finding["rule"] != data["title"]:
@@ -109,12 +114,14 @@ def _finding(
 
 
 def _remedy(remedy: str, finding: str, printed: dict[str, str], indent: str = "") -> list[str]:
+    """Returns the lines of a remedy, or a reference to the finding for which it was already printed."""
     text = f"as for {printed[remedy]}" if remedy in printed else remedy
     printed.setdefault(remedy, finding)
     return _field("remedy", text, indent)
 
 
 def _field(label: str, text: str, indent: str = "") -> list[str]:
+    """Returns a label and its text, wrapped with a hanging indent."""
     rest = indent + " " * _LABEL
     lines: list[str] = []
     for part in text.splitlines() or [""]:

@@ -27,6 +27,7 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 SECTION = "fault search"
 _ENTRY = re.compile(rf"(?:{NAME} *-> *)?{TARGET}")
+"""An entry of ``required`` or ``namespaces``, such as ``db`` or ``api -> cache``."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +63,7 @@ class SearchSpec:
 
 
 def _validate_argument(name: str, value: Any) -> None:
+    """Raises `UsageError` unless an argument of the marker is a valid list, or a positive number."""
     examples = {"required": '["db", "api -> cache"]', "namespaces": '["shop"]'}
     if name not in examples:
         # Not isinstance, which accepts True.
@@ -89,6 +91,7 @@ class FaultSearch:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
+        """Runs a search in place of the test function. Returns None for other tests, which pytest then calls."""
         case = case_of(pyfuncitem)
         if self._running or case is None or not is_search(pyfuncitem):
             return None
@@ -151,7 +154,10 @@ class FaultSearch:
         _conclude(case, findings, f"{runner.runs} runs in {timer.spent:.0f} s")
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        """pytest shows the sections of a test only if it fails."""
+        """Prints the overview of each search that passed.
+
+        pytest shows the sections of a test only if it fails.
+        """
         for report in terminalreporter.getreports("passed"):
             for title, content in report.sections:
                 if title == f"Captured {SECTION} call":

@@ -81,6 +81,7 @@ class Applier:
         self._cluster = cluster
         self._request = request
         self._made: list[ObjectRef] = []
+        """The objects to delete after the test, in the order of their creation."""
 
     def __call__(
         self,
@@ -113,7 +114,10 @@ class Applier:
             client=self._cluster.client,
         )
         objects = manifests.in_order(documents)
-        for manifest in replaced(objects, images) if images else objects:
+        if images:
+            objects = replaced(objects, images)
+
+        for manifest in objects:
             object_namespace = namespace or manifest["metadata"].get("namespace", "")
             if not object_namespace and self._namespaced(manifest):
                 object_namespace = own_namespace()
@@ -153,6 +157,7 @@ class Applier:
             return False  # a CRD in the same set may define the kind; the server decides
 
     def _ours(self, obj: Mapping[str, Any]) -> bool:
+        """Whether an object has the label of this run."""
         return bool((obj["metadata"].get("labels") or {}).get(LABEL_RUN) == self._cluster.run.id)
 
 
@@ -213,6 +218,7 @@ def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnos
 
 
 def _namespaces(case: Case | None) -> list[str]:
+    """Returns the namespaces of a test and of its tenants."""
     if case is None:
         return []
     of_tenants = [name for tenant in _tenants(case) for name in tenant.namespaces]
@@ -220,6 +226,7 @@ def _namespaces(case: Case | None) -> list[str]:
 
 
 def _tenants(case: Case) -> list[Tenant]:
+    """Returns the tenants that a test got through the fixtures ``tenants``, ``tenant`` and ``neighbour``."""
     funcargs: Mapping[str, Any] = getattr(case.item, "funcargs", {})
     tenants = (*funcargs.get("tenants", ()), funcargs.get("tenant"), funcargs.get("neighbour"))
     return list(dict.fromkeys(tenant for tenant in tenants if tenant is not None))

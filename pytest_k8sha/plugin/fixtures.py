@@ -1,4 +1,8 @@
-"""The fixtures. All of them need `_k8sha`, except `eventually`, which touches no cluster."""
+"""The fixtures. All of them need `_k8sha`, except `eventually`, which touches no cluster.
+
+Their docstrings are shown to users by ``pytest --fixtures``. pytest loads this module in every run, also in those
+that use no cluster, so the fixtures import what they need when they are called.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +33,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="session")
 def _k8sha(request: pytest.FixtureRequest) -> Session:
+    """Activates the plugin, and returns its session."""
     from pytest_k8sha.plugin.activation import activate
 
     return activate(request.config)

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 REPLICATION = "AVL-DBS-001"
+"""The check that each database has a primary with replicas. Its result decides which other database checks run."""
 
 
 @dataclass(frozen=True)
@@ -106,6 +107,7 @@ class _Request:
         return getattr(self.outer, name)
 
     def getfixturevalue(self, name: str) -> Any:
+        """Returns a fixture's value: a given one, else that of the suite's own fixture, else that of pytest's."""
         if name == "request":
             return self
         if name in self.values:
@@ -295,6 +297,7 @@ def _evaluate(
 
 
 def _check_requirements(session: Session, cluster: Cluster, spec: CheckSpec) -> None:
+    """Raises if the run or one of its clusters does not meet the preconditions of a check."""
     needs = Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
     unfit = unfit_for(session, needs)
     if unfit:

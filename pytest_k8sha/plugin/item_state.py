@@ -17,7 +17,9 @@ from pytest_k8sha.rules.catalogue import CheckSpec, spec_of
 from pytest_k8sha.rules.judge import Judge
 
 ROOT = "_k8sha"
+"""The fixture that every test of the plugin depends on."""
 TARGET = "_k8sha_target"
+"""The fixture that is parametrised with the names of the clusters."""
 OVERVIEW = "fleet_overview"
 
 
@@ -55,6 +57,7 @@ class Case:
     started: str = ""
     duration: float = 0.0
     concluded: bool = False
+    """Whether the test has been given its verdict."""
     explained: bool = False
     """The failure's message says all, so no logs are shown."""
     connected: bool = False

@@ -1,4 +1,8 @@
-"""Declares the options of the command line and the ini file, and combines them."""
+"""Declares the options of the command line and the ini file, and combines them.
+
+The command line overrides the ini file. A relative path starts from the working directory if it is on the command
+line, and from the folder of the ini file if it is in that file.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +44,11 @@ DEFAULT_CLUSTER = "local=local"
 KEEP = ("never", "failure", "always")
 REUSE = ("auto", "never")
 SLO = 1.0
+"""The default of ``--k8sha-slo``, in seconds."""
 FLOOD = 48
+"""The default of ``--k8sha-flood``, in concurrent requests."""
 QUOTA = (80.0, 90.0)
+"""The default of ``--k8sha-quota``: the percentages at which the report warns and the check fails."""
 IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
 
 
@@ -138,6 +145,7 @@ def add_options(parser: pytest.Parser) -> None:
     add_repeatable(
         "--k8sha-objective",
         "TRIAL: OBJECTIVE",
+        # argparse formats help texts with %, so a percent sign is doubled.
         "objective of an experiment, such as 'update: error_rate <= 0.1%%' or 'drain within 300s'; may be given "
         "several times (docs/availability.md lists experiments and defaults)",
     )
@@ -298,6 +306,7 @@ class Options:
 
         from pytest_k8sha.rules.tenancy.usage import Thresholds
 
+        # Through str(), 80.1 becomes exactly 801/10 instead of the nearest binary fraction.
         return Thresholds(*(Fraction(str(percent)) / 100 for percent in self.quota))
 
     @property
@@ -420,6 +429,7 @@ def _choice(config: pytest.Config, name: str, allowed: tuple[str, ...]) -> str:
 def _number(
     config: pytest.Config, name: str, *, default: float, least: float, most: float
 ) -> float:
+    """Returns a numeric option, or its default. Raises `UsageError` if it is not from ``least`` to ``most``."""
     value = _value(config, name)
     if not value:
         return default

@@ -106,6 +106,7 @@ def _rehearse(
 
 
 def _runner(session: Session, model: ReportModel, name: str) -> Runner:
+    """Returns the function that runs one round on a new copy of a cluster."""
     cluster = session.cluster(name)
     rehearsal = PatchRehearsal(cluster, session.folder.journal, LAST_SWEEP.get(cluster))
 
@@ -185,6 +186,7 @@ def _checks_to_repeat(candidates: list[Candidate]) -> set[str]:
 
 
 def _trial(candidate: Candidate) -> Trial:
+    """Combines the fixes of a candidate into the one patch that a round applies."""
     fixes = [fix for _, fix in candidate]
     patch = combine(fixes) or fixes[0]
     objects = frozenset(problem.object for problem, _ in candidate)
@@ -246,6 +248,7 @@ def _result(
 
 
 def _changes_access(fix: Fix) -> bool:
+    """Whether a fix changes a NetworkPolicy or an RBAC object."""
     return any(
         change.kind == "NetworkPolicy" or change.api_version.startswith("rbac.")
         for change in fix.changes
@@ -342,6 +345,7 @@ def _run_tests(session: Session, tests: list[str], fleet: dict[str, Any]) -> Rep
 
 
 def _read_recheck(model: ReportModel, *, is_foreign: bool) -> Recheck:
+    """Extracts from the record of the repeated checks which of them completed, and what they still found."""
     recheck = Recheck()
     for result in model.results:
         # Only a complete result shows that a finding is gone.

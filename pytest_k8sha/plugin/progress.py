@@ -31,10 +31,12 @@ class Progress:
         self._quiet = config.option.verbose <= -2
         self._lock = threading.Lock()
         self._depth = 0
+        """The number of nested waits. Only the outermost one has a timer."""
         self._since: clock.Deadline | None = None
         self._last = ""
 
     def __call__(self, text: str) -> None:
+        """Notes what is being waited for, and shows it if the wait has already lasted long enough."""
         with self._lock:
             self._last = text
             if self._since is not None and self._since.passed:
@@ -77,6 +79,7 @@ class Progress:
             self._show(text, is_warning=True)
 
     def _late(self) -> None:
+        """Shows the latest text when the timer expires, unless the wait has ended."""
         with self._lock:
             if self._since is not None:
                 self._show(self._last)
@@ -87,7 +90,10 @@ class Progress:
         text = printable(text)
         view = view_of(self._config)
         if view is not None:
-            (view.warn if is_warning else view.say)(text)
+            if is_warning:
+                view.warn(text)
+            else:
+                view.say(text)
             return
         if self._reporter is None or self._quiet:
             return

@@ -31,6 +31,7 @@ PAUSES = (5.0, 15.0, 30.0, 60.0, 120.0, 300.0)
 """The minimum seconds before each printed line; the last value repeats. That makes five lines in eight minutes, and
 keeps a CI job from looking stuck."""
 BAR = 20
+"""The width of a progress bar, in characters."""
 COLOURS = {Verdict.PASSED: "green", Verdict.FAILED: "red", Verdict.INCONCLUSIVE: "yellow"}
 
 
@@ -60,8 +61,11 @@ class ProgressView:
         """A file descriptor for the standard output, duplicated before pytest began to capture it."""
         self._rows: dict[tuple[str, str], Row] = {}
         self._weight = self._weight_done = 0.0
+        """The estimated work of all checks, and of those that are done; see `SECONDS`."""
         self._clock = clock.Deadline(0)
-        self._worst: tuple[int, str] = (-1, "")
+        self._worst_rank = -1
+        self._worst_line = ""
+        """Describes the first of the most severe failures so far."""
         self._message = ""
         self._printed = 0
         self._due = PAUSES[0]
@@ -99,11 +103,11 @@ class ProgressView:
             self._weight_done += SECONDS.get(result["impact"], 1.0)
             self._message = ""
             rank = severity_rank(result["severity"])
-            if result["verdict"] == Verdict.FAILED and rank > self._worst[0]:
+            if result["verdict"] == Verdict.FAILED and rank > self._worst_rank:
                 where = f" on {result['cluster']}" if result["cluster"] else ""
-                self._worst = (
-                    rank,
-                    f"{result['severity']}: {result['check']} failed{where}: {result['title']}",
+                self._worst_rank = rank
+                self._worst_line = (
+                    f"{result['severity']}: {result['check']} failed{where}: {result['title']}"
                 )
 
             rows = self._rows.values()
@@ -119,6 +123,7 @@ class ProgressView:
         return self._clock.spent * max(self._weight - self._weight_done, 0.0) / self._weight_done
 
     def render(self) -> RenderableType:
+        """Returns the current state of the view: a bar for each row, the time, and the worst failure."""
         from rich.console import Group
         from rich.table import Table
         from rich.text import Text
@@ -142,8 +147,8 @@ class ProgressView:
             left = self.seconds_left()
             time = f"{self._clock.spent:.0f} s" + (f", about {left:.0f} s left" if left else "")
             lines = [Text(f"{time}  {self._message}", style="dim")]
-            if self._worst[1]:
-                lines.append(Text(self._worst[1], style="red"))
+            if self._worst_line:
+                lines.append(Text(self._worst_line, style="red"))
             return Group(grid, *lines)
 
     def close(self) -> None:
@@ -155,6 +160,7 @@ class ProgressView:
             live.stop()
 
     def _open(self) -> None:
+        """Starts the live view, if the output is a terminal."""
         if not os.isatty(self._terminal):
             return
 
@@ -169,6 +175,7 @@ class ProgressView:
         self._live.start()
 
     def _print_if_due(self, text: str) -> None:
+        """Prints a line if there is no live view, and the next of the `PAUSES` has passed."""
         if self._live is None and self._clock.spent >= self._due:
             self._printed += 1
             self._due = self._clock.spent + PAUSES[min(self._printed, len(PAUSES) - 1)]
@@ -214,6 +221,7 @@ class Hooks:
     ) -> Generator[None, None, None]:
         from pytest_k8sha.plugin.xdist_files import collected
 
+        # The controller collects no tests itself, so it reads those that a worker saved.
         self.view.plan(case["result"] for case in collected(node.config).values())
         yield
 
@@ -238,6 +246,7 @@ _terminal = os.dup(1)
 
 @pytest.hookimpl(trylast=True)
 def pytest_configure(config: pytest.Config) -> None:
+    """Enables the view, except in an xdist worker, and where ``--pdb`` or ``-s`` writes to the terminal."""
     option = config.option
     if (
         not hasattr(config, "workerinput")

@@ -139,6 +139,7 @@ def _keep(session: Session, keeper: ClusterProvisioner) -> None:
 
 
 def _open(session: Session, folder: RunFolder) -> Fleet:
+    """Opens the clusters that the run's folder lists."""
     opened = Fleet.open(folder, session.registry)
     # On an existing cluster, the impact limit also applies to the set-up.
     _limit_impact(session, [cluster for cluster in opened.values() if not cluster.state.made])
@@ -324,6 +325,9 @@ def _undeclared_tenants(session: Session, cluster: Cluster) -> list[dict[str, An
 
 
 def _discover_tenants(session: Session, cluster: Cluster) -> dict[str, Any]:
+    """Finds the tenants that already exist on a cluster. Returns them, or the problem, as data for the other
+    processes.
+    """
     from pytest_k8sha.rules.tenancy import unmapped
 
     try:
@@ -339,6 +343,11 @@ def _discover_tenants(session: Session, cluster: Cluster) -> dict[str, Any]:
 
 
 def _create_default_tenants(models: Models, cluster: Cluster) -> dict[str, Any]:
+    """Creates two tenants. Returns them, or the problem, as data for the other processes.
+
+    ``refused`` says that the impact ceiling forbids it, so that their tests are not evaluated rather than
+    inconclusive.
+    """
     orders = []
     try:
         overlays = []
@@ -425,6 +434,7 @@ def settled(session: Session, *, patient: bool = False) -> None:
 
 
 def _dismiss_clusters(session: Session, folder: RunFolder) -> None:
+    """Deletes the clusters that the run created, and notes those that could not be deleted."""
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
     for leftover in provisioner.dismiss(folder):
         session.leave(leftover.what, leftover.cluster, leftover.problem, leftover.remedy)

@@ -33,8 +33,10 @@ REPORT = REPORT_PLUGIN
 
 
 class Results:
-    """Writes each verdict as it arrives. Without an output option the record is in the run's folder, so that a crashed
-    run can still be reported."""
+    """A pytest plugin that writes each verdict to the record as it arrives.
+
+    Without an output option the record is in the run's folder, so that a crashed run can still be reported.
+    """
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -71,11 +73,11 @@ class Results:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Takes what `verdicts` attached to the report, possibly in a worker."""
+        """Records the result, leftovers and unusable clusters that were attached to a report, possibly in a worker."""
         self.session.leftovers.extend(getattr(report, "k8sha_teardown", ()))
         unusable = getattr(report, ATTRIBUTE, {})
         for name, problem in unusable.items():
-            self._unusable(name, problem)
+            self._note_unusable(name, problem)
 
         data: dict[str, Any] | None = getattr(report, "k8sha", None)
         if _is_unrecorded_failure(report, data):
@@ -100,7 +102,8 @@ class Results:
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         self.other_failures += report.failed
 
-    def _unusable(self, name: str, problem: Mapping[str, Any]) -> None:
+    def _note_unusable(self, name: str, problem: Mapping[str, Any]) -> None:
+        """Notes why a cluster cannot be used, and counts the tests that did not run because of it."""
         facts = self.unusable.setdefault(name, {"problem": problem["problem"], "unjudged": 0})
         if problem["last"]:  # this count includes the tests that other processes have reported
             self.without_cluster = not self.results and not self._ran
@@ -158,6 +161,7 @@ class Results:
         return bool(self.results) and not self._ran
 
     def rehearse_patches(self) -> None:
+        """Rehearses the patches for the problems of this run on copies, and records the outcome."""
         if self._record and self.session.begun and not self.problem:
             from pytest_k8sha.plugin import patch_rehearsal
 
@@ -166,6 +170,7 @@ class Results:
                 self._write("patches", line)
 
     def _write_dependencies(self) -> None:
+        """Moves the dependency maps that the run's processes saved into the record, so that each is written once."""
         for path in sorted(self.session.folder.path.glob("dependencies-*.json")):
             self._write("dependencies", json.loads(path.read_text()))
             path.unlink()
@@ -261,6 +266,7 @@ class Results:
         return self._record
 
     def _first_line(self) -> dict[str, Any]:
+        """Returns the data of the line ``run.start``."""
         session = self.session
         start = {
             "tool_version": __version__,
@@ -288,6 +294,7 @@ class Results:
             self._write("cluster", facts)
 
     def _write(self, kind: str, data: dict[str, Any]) -> None:
+        """Appends a line to the record. A write error is reported, not raised."""
         record = self._open()
         if record is not None:
             try:

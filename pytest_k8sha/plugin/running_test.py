@@ -64,6 +64,7 @@ class _WithoutTraceback:
 
 @contextmanager
 def _never_skipped(verb: str) -> Iterator[None]:
+    """Turns `NotEvaluated` into `Inconclusive`, so that a fault that cannot be injected does not skip the test."""
     try:
         yield
     except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
@@ -90,11 +91,13 @@ class ClusterInTest:
             case.used.setdefault(self.cluster.name, {})[namespace] = None
 
     def _namespaces(self) -> list[str]:
+        """Returns the namespaces that the running test has used on this cluster."""
         case = case_of(self._request.node)
         return case.namespaces_on(self.cluster.name) if case else []
 
     @property
     def _request(self) -> Any:
+        """The fixture request of the running test. Raises `UsageError` if no test is running."""
         request = getattr(self.item(), "_request", None)
         if not request:
             raise UsageError(
@@ -103,6 +106,7 @@ class ClusterInTest:
         return request
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]:
+        """Implements `Cluster.traffic`: sends requests during the block, and reports them with the test."""
         return _WithoutTraceback(self._traffic(spec))
 
     @contextmanager
@@ -122,6 +126,7 @@ class ClusterInTest:
                 self.running_traffic.remove(traffic)
 
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]:
+        """Returns a context manager that yields the fault injector. ``verb`` names the calling method in errors."""
         return _WithoutTraceback(self._faults(verb))
 
     @contextmanager
@@ -158,6 +163,7 @@ class ClusterInTest:
         return namespaces
 
     def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]:
+        """Implements `Cluster.break_calls`: injects faults into calls during the block, and requires an effect."""
         return _WithoutTraceback(self._break_calls(faults, namespace))
 
     @contextmanager
@@ -182,6 +188,7 @@ class ClusterInTest:
         require_effect(faults, proxy.calls(since))
 
     def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
+        """Implements `Cluster.observe_calls`. The set that it yields is filled when the block ends."""
         return _WithoutTraceback(self._observe_calls(namespace))
 
     @contextmanager
@@ -230,7 +237,7 @@ class ClusterInTest:
         if objects and set(ids) & set(DATABASE_CHECKS):
             not_ready += self._await_databases(objects, namespaces)
 
-        preface = self._report(not_ready)
+        preface = self._report_not_ready(not_ready)
         inline_checks.run(
             checks, self.session, self.cluster, namespaces, self._request, optional, preface=preface
         )
@@ -268,9 +275,10 @@ class ClusterInTest:
     def _await_workloads(self, namespaces: list[str]) -> str:
         objects = self.cluster.applied_objects.take(namespaces)
         not_ready = await_ready(self.cluster, filter(is_workload, objects), START)
-        return self._report(not_ready)
+        return self._report_not_ready(not_ready)
 
-    def _report(self, not_ready: list[dict[str, str]]) -> str:
+    def _report_not_ready(self, not_ready: list[dict[str, str]]) -> str:
+        """Adds the workloads that did not become ready to the test's result, logs them, and returns that text."""
         text = "\n".join(
             f"{row['workload']} did not become ready: {row['state']}" for row in not_ready
         )

@@ -66,9 +66,11 @@ class Session:
         self._provisioner = provisioner
         self.options = Options.of(config)
         self.dry = bool(config.option.collectonly or getattr(config.option, "setupplan", False))
+        """Whether pytest only collects or plans the tests, and runs none."""
         self.joined: Path | None = config.getoption("k8sha_join", None)
         """The folder of the drill whose verify step this process is. The drill owns the clusters and the teardown."""
         self.leftovers: list[dict[str, str]] = []
+        """What could not be removed; see `leave`."""
         self.notes: list[str] = []
         """Notes that are appended to the record at the end."""
         self.reported_clusters: set[str] = set()
@@ -90,9 +92,10 @@ class Session:
 
     @property
     def role(self) -> str:
+        """The part of this process in the run: ``main``, or under xdist ``controller`` or ``worker``."""
         if hasattr(self.config, "workerinput"):
             return "worker"
-        if not self.config.pluginmanager.hasplugin("dsession"):
+        if not self.config.pluginmanager.hasplugin("dsession"):  # xdist's controller plugin
             return "main"
         return "controller"
 
@@ -102,6 +105,7 @@ class Session:
 
     @cached_property
     def registry(self) -> Registry:
+        """The cluster providers, with those that plugins add."""
         from pytest_k8sha.clusters.providers.registry import Registry
 
         hook_results = self.config.hook.pytest_k8sha_providers(config=self.config)
@@ -110,6 +114,7 @@ class Session:
 
     @cached_property
     def models(self) -> Models:
+        """The tenancy models, with those that plugins add."""
         from pytest_k8sha.rules.tenancy.models.registry import Models
 
         hook_results = self.config.hook.pytest_k8sha_tenancy_models(config=self.config)
@@ -141,6 +146,7 @@ class Session:
 
     @cached_property
     def spec(self) -> FleetSpec:
+        """The clusters that the fleet file or the options describe."""
         if self.options.fleet:
             return from_file(self.options.fleet, self.registry, self.models)
         return from_options(self.options.clusters, self.registry, self.models)
@@ -334,6 +340,7 @@ class Session:
         return self.spec.failover or self.options.failover
 
     def tenants(self, cluster: Cluster) -> list[Tenant]:
+        """Returns the tenants of a cluster. They are created on first use."""
         return self._provisioner.tenants(self, cluster)
 
     def guests(self, cluster: Cluster) -> list[Guest]:
@@ -401,6 +408,7 @@ class Session:
             )
 
     def _death_marker(self, name: str) -> Path:
+        """Returns the file that tells all processes of the run that a cluster is gone, and why."""
         return self.folder.path / f"dead-{name}"
 
     def leave(

@@ -74,6 +74,7 @@ def _applied_platform_namespaces(
 
 
 def _platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
+    """Returns a function that says whether the tenant mapping assigns a namespace to the platform."""
     if not orders:
         return lambda _: False
     from pytest_k8sha.rules.tenancy import unmapped
@@ -113,6 +114,7 @@ def validate(session: Session, fleet: Fleet) -> None:
 
 
 def _teams_of_workloads(session: Session, fleet: Fleet) -> set[str]:
+    """Returns the teams that the labels of workloads name, in all clusters."""
     from pytest_k8sha.rules.tenancy.team_labels import Teams
 
     names: set[str] = set()

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.plugin.session import Session
 
 WORST = 5
+"""The most unusable clusters, and the most leftovers, that are listed."""
 TABLE_ROWS = 12
 TODO_LIST = TODO_LIST_PLUGIN
 """``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
@@ -71,6 +72,7 @@ class Terminal:
 
     def _short_summary(self, tr: Any) -> None:
         """Prints one line per verdict that is neither passed nor failed, like pytest's short summary."""
+        # Inconclusive tests are listed one by one, with the count 0. Equal reasons for a skip are counted.
         lines: Counter[str] = Counter()
         if set(tr.reportchars) & {"f", "E"}:
             for report in tr.getreports("inconclusive"):
@@ -88,6 +90,7 @@ class Terminal:
             )
 
     def _totals(self, tr: Any) -> None:
+        """Prints the section on clusters: the overview of the record if there is one, and otherwise a table."""
         tr.write_sep("=", "clusters (k8sha)")
         results = self.results
         closing = []

@@ -106,6 +106,7 @@ def set_up(session: Session, case: Case) -> None:
 
 
 def _clusters(session: Session, case: Case) -> list[str]:
+    """Returns the names of the clusters that a test uses."""
     return session.names if case.everywhere else [case.cluster]
 
 
@@ -132,6 +133,7 @@ class TwinChecks:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
+        """Revises the findings of a check on a copy, also if the check raised."""
         try:
             yield
         finally:

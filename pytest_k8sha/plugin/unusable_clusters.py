@@ -47,11 +47,12 @@ def require_usable(session: Session, case: Case, names: list[str]) -> None:
         return
 
     name = next(iter(problems))
-    if not _first(session, name):
+    if not _is_first_to_report(session, name):
         raise pytest.skip.Exception(f"cluster {name} cannot be used") from Unusable(
             problems, {name: 1}
         )
 
+    # If no cluster is usable and no remaining test could run, end the run here.
     all_problems = {
         cluster: problems.get(cluster) or _problem(session, cluster) for cluster in session.names
     }
@@ -65,18 +66,20 @@ def require_usable(session: Session, case: Case, names: list[str]) -> None:
 
 
 def _problem(session: Session, name: str) -> str:
+    """Returns why a cluster cannot be used. Empty if it can."""
     try:
         return session.unusable(name)
     except K8shaError as error:
         return str(error)
 
 
-def _first(session: Session, name: str) -> bool:
+def _is_first_to_report(session: Session, name: str) -> bool:
     """Whether no test of the run, in any of its processes, has reported this cluster before."""
     if name in session.reported_clusters:
         return False
 
     session.reported_clusters.add(name)
+    # Only one process can create the file.
     try:
         os.close(os.open(session.folder.path / f"reported-{name}", os.O_CREAT | os.O_EXCL))
     except FileExistsError:

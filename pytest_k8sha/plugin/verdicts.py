@@ -109,6 +109,7 @@ class Verdicts:
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        """Concludes the test after its set-up or call, cleans up after its teardown, and masks secrets."""
         report = yield
         case = case_of(item)
         if self.session.dry:
@@ -129,6 +130,7 @@ class Verdicts:
         return report
 
     def pytest_report_teststatus(self, report: Any) -> Any:
+        """Shows a check as inconclusive or not evaluated, where pytest would say failed or skipped."""
         result = getattr(report, "k8sha", None)
         if result is None or hasattr(report, "wasxfail"):
             return None
@@ -179,9 +181,8 @@ class Verdicts:
 
         if case.spec and case.connected:
             self._label_and_filter(case, result)
-            verdict = Verdict(
-                result["verdict"]
-            )  # without the findings of other teams, it may differ
+            # Without the findings of other teams, the verdict may differ.
+            verdict = Verdict(result["verdict"])
 
         result["findings"] = stored_findings.within_limits(case, result["findings"])
         result = session.redact(result)

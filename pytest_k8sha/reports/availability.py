@@ -19,6 +19,7 @@ SUITE = "availability"
 DRAWN = 120
 """The maximum number of timelines to draw, failures first. The others show only their metrics."""
 LISTED = 1_000
+"""The maximum number of probes that are listed. The others are counted."""
 WINDOWS_SHOWN = 12
 
 
@@ -37,22 +38,26 @@ class Course:
         names = list(dict.fromkeys(fault.name for fault in self.line.faults if fault.name))
         if not names:
             return "traffic without a fault"
-        return ", then ".join(names[:3]) + (
-            f" and {plural(len(names) - 3, 'further fault')}" if len(names) > 3 else ""
-        )
+        rest = f" and {plural(len(names) - 3, 'further fault')}" if len(names) > 3 else ""
+        return ", then ".join(names[:3]) + rest
 
     @property
     def windows(self) -> list[object]:
+        """The first outages, which the report lists."""
         return list(self.line.by_begin[:WINDOWS_SHOWN])
 
     @property
     def more_windows(self) -> int:
+        """The number of outages that are not listed."""
         return max(self.line.windows_all, len(self.line.windows)) - len(self.windows)
 
 
 @dataclass
 class Section:
-    """``worst`` are the three worst findings; ``advice`` follows from the band of the pass rate."""
+    """The availability section of a report.
+
+    ``worst`` are the three worst findings; ``advice`` follows from the band of the pass rate.
+    """
 
     totals: Totals
     advice: str
@@ -92,6 +97,7 @@ def section(results: Iterable[Result]) -> Section | None:
 
 
 def _course(result: Result, line: Timeline) -> Course:
+    """Returns a probe with the worst verdict of its objective's clauses, or that of its result if it has none."""
     verdicts = {clause.verdict for clause in line.objective} or {result.verdict}
     return Course(result, line, next(v for v in WORST_FIRST if v in verdicts))
 

@@ -29,6 +29,7 @@ SLACK = 1.1
 """Differences of less than 10% are ignored, because machines vary that much from day to day."""
 
 Key = tuple[str, str]
+"""The name of a check, and a cluster."""
 Name = tuple[str, str, str, str, str, int]
 """Identifies a metric: check, cluster, subject, metric name, test parameters and occurrence."""
 
@@ -58,20 +59,26 @@ class Moved:
 
     @property
     def name(self) -> str:
+        """The name of the metric, for display."""
         return called(self.figure)
 
     @property
     def was(self) -> str:
+        """The earlier interval, for display."""
         return measured(self.figure, self.before)
 
     @property
     def is_now(self) -> str:
+        """The current interval, for display."""
         return measured(self.figure, self.now)
 
 
 @dataclass
 class Comparison:
-    """``worse`` and ``better`` are verdicts; ``same`` counts those that did not change."""
+    """What changed between two reports: verdicts, findings and metrics.
+
+    ``worse`` and ``better`` are verdicts; ``same`` counts those that did not change.
+    """
 
     earlier: list[tuple[str, str]]
     """The id and start time of each earlier run."""
@@ -230,6 +237,7 @@ def coverage_of(results: dict[Key, list[Result]], findings: list[Offender]) -> d
 
 
 def by_key(model: ReportModel) -> dict[Key, list[Result]]:
+    """Returns the results by check and cluster, including those of systems that are absent."""
     return grouped(
         ((result.name, result.cluster), result) for result in (*model.results, *model.absent)
     )
@@ -238,6 +246,7 @@ def by_key(model: ReportModel) -> dict[Key, list[Result]]:
 def _compare_verdicts(
     comparison: Comparison, old: list[Result], new: list[Result], *, changed: bool
 ) -> None:
+    """Adds one check on one cluster to the comparison. ``changed`` says whether it gained or lost findings."""
     sample = (new or old)[0]
     before = together(old) if old else None
     now = together(new) if new else None
@@ -247,6 +256,7 @@ def _compare_verdicts(
     elif now is None:
         comparison.gone.append(change)
     elif before is now:
+        # A check that still fails, but with other findings, does not count as unchanged.
         comparison.same += not changed
     elif _GOOD[now] < _GOOD[before]:
         comparison.worse.append(change)
@@ -274,13 +284,19 @@ def _figures(model: ReportModel) -> Iterator[tuple[Name, Pair]]:
 
 
 def _compare_figure(comparison: Comparison, name: Name, before: Pair, now: Pair) -> None:
-    moved = Moved(*name[:4], before, now)
-    if _ends(now)[0] > SLACK * _ends(before)[1]:
+    """Adds a metric to the comparison if its two intervals are further apart than `SLACK`."""
+    check, cluster, subject, figure, _, _ = name
+    moved = Moved(check, cluster, subject, figure, before, now)
+    before_lo, before_hi = _ends(before)
+    now_lo, now_hi = _ends(now)
+
+    if now_lo > SLACK * before_hi:
         comparison.figures_worse.append(moved)
-    elif _ends(before)[0] > SLACK * _ends(now)[1]:
+    elif before_lo > SLACK * now_hi:
         comparison.figures_better.append(moved)
 
 
 def _ends(value: Pair) -> tuple[float, float]:
     """Returns the bounds, with None as infinity. The lower bound is missing if requests never got a response."""
-    return math.inf if value[0] is None else value[0], math.inf if value[1] is None else value[1]
+    lo, hi = value
+    return math.inf if lo is None else lo, math.inf if hi is None else hi

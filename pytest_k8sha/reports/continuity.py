@@ -37,6 +37,7 @@ TEMPLATES = Path(__file__).parent / "templates" / "continuity"
 
 _PRIORITIES = ("critical", "high", "medium", "low", None)
 _MARKUP = re.compile(r"[\\`*_\[\]<>|&~#$]|^[-+=]")
+"""The characters that Markdown could take as markup."""
 
 
 class Binder:
@@ -56,6 +57,7 @@ class Binder:
             ),
         )
         self.runbooks: dict[str, readiness.Readiness] = {}
+        """The services by the file name of their runbook, without the extension."""
         for entry in self.services:
             stem = "runbook-" + re.sub(r"\W+", "-", entry.service.name.casefold()).strip("-")[:50]
             while stem in self.runbooks:
@@ -66,7 +68,7 @@ class Binder:
 
     @property
     def headline(self) -> str:
-        """Whether the objectives were met, and how much is left to fix."""
+        """A summary of how many services met their objectives, and of how many improvements are open."""
         counts = Counter(entry.verdict for entry in self.services)
         rest = {
             Verdict.FAILED: "failed",
@@ -138,6 +140,9 @@ class Binder:
         return {"plan": page("plan"), **runbooks, "improvements": page("improvements")}
 
     def _html(self, pages: Iterable[str]) -> str:
+        """Converts Markdown pages to one HTML document, and gives table cells with a verdict or a short word a CSS
+        class.
+        """
         markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
         body = "".join(f"<article>\n{markdown.render(page)}</article>\n" for page in pages)
         for verdict in (Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE):
@@ -152,6 +157,7 @@ class Binder:
         )
 
     def _environment(self) -> Environment:
+        """Returns the template environment, which redacts and escapes every value."""
         redactor = Redactor()
 
         def as_markdown(value: Any) -> str:
@@ -200,6 +206,7 @@ def _seconds(seconds: float | None) -> str:
 
 
 def _text(value: Any) -> str:
+    """Formats any value as plain text, including nested lists and mappings."""
     if isinstance(value, dict):
         return ", ".join(f"{key}: {_text(member)}" for key, member in value.items())
     if isinstance(value, list | tuple):

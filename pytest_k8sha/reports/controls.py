@@ -63,6 +63,7 @@ class ControlMapping(Part):
 
     @property
     def confirmation(self) -> str:
+        """Says who confirmed the mapping, or that it is still a proposal."""
         if self.confirmed_by:
             return f"{self.confirmed_by} confirmed the mapping of drills to controls on {self.confirmed_on}."
         return (
@@ -70,6 +71,7 @@ class ControlMapping(Part):
         )
 
     def of(self, drill: DrillResult) -> list[Control]:
+        """Returns the controls that a drill is evidence for, given the steps that it ran."""
         kinds = {step.kind for step in drill.steps.values() if step.started}
         return [
             control
@@ -84,6 +86,7 @@ def load(path: Path | None = None) -> ControlMapping:
 
 
 def _mistakes(mapping: ControlMapping) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    """Yields the location and the text of each error that the schema cannot express."""
     if bool(mapping.confirmed_by) != bool(mapping.confirmed_on):
         field = "confirmed_by" if mapping.confirmed_by else "confirmed_on"
         yield (field,), "a confirmation needs both confirmed_by and confirmed_on"

@@ -22,9 +22,8 @@ _WORKLOAD_CHECK = "AVL-WRK-001"
 def all_kept(result: Result) -> bool:
     """Whether the record has every subject of a result that did not pass, skipped ones included."""
     counted = sum(count for verdict, count in result.subjects.items() if verdict != Verdict.PASSED)
-    return not result.partly_kept and counted <= max(
-        1, sum(f.verdict is not Verdict.PASSED for f in result.findings)
-    )
+    listed = sum(finding.verdict is not Verdict.PASSED for finding in result.findings)
+    return not result.partly_kept and counted <= max(1, listed)
 
 
 def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]:
@@ -38,6 +37,7 @@ def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]
 
 
 def _is_complete(result: Result) -> bool:
+    """Whether a check finished with a verdict, and the record has all of its findings."""
     has_verdict = result.verdict in _JUDGED or result.inconclusive_accepted
     return has_verdict and all_kept(result) and not result.unfinished
 
@@ -53,12 +53,15 @@ def _namespace_limit(results: list[Result]) -> list[str]:
 
 
 def _is_only_prediction(result: Result) -> bool:
-    """A copy shows the configuration of a cluster, but cannot resolve what an experiment found on the cluster."""
+    """Whether a result from a copy says nothing about earlier findings on the cluster.
+
+    A copy shows the configuration of a cluster, but cannot resolve what an experiment found on the cluster.
+    """
     return result.on_copy and (result.impact != "observe" or result.verdict not in _JUDGED)
 
 
 class Coverage:
-    """The results of one check on one cluster."""
+    """Says which subjects one check evaluated on one cluster, given its results."""
 
     def __init__(self, results: list[Result]) -> None:
         self.complete = bool(results) and all(map(_is_complete, results))
@@ -78,6 +81,7 @@ class Coverage:
         self._selections = [result.selection for result in results]
 
     def _add(self, finding: Finding) -> None:
+        """Notes a subject that neither passed nor failed."""
         if finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
             self.exempt[stable(finding.subject)] = finding.seen
         elif finding.verdict not in _JUDGED:
@@ -158,7 +162,9 @@ class Workloads:
         self.complete = False
         """Whether `running` has every workload of `namespaces`. A record keeps only 50 passed subjects of a check."""
         self.stopped: set[str] = set()
+        """The workloads that are scaled to 0."""
         self.running: set[str] = set()
+        """The workloads that should run."""
         self.count = 0
         """The number of workloads that should run, whether the record names them or not."""
         self.started = ""
@@ -170,6 +176,7 @@ class Workloads:
             self.running |= self.mentioned - self.stopped
 
     def _read_listing(self, listing: Result) -> None:
+        """Takes the workloads from the result of the check that lists them all."""
         for ref, finding in with_objects(listing.findings):
             if finding.code == "scaled-to-zero" or legacy_findings.is_scaled_to_zero(finding):
                 self.stopped.add(str(ref))
@@ -183,4 +190,5 @@ class Workloads:
         self.started = listing.started
 
     def in_scope(self, namespace: str) -> bool:
+        """Whether the run included a namespace."""
         return not self.namespaces or namespace in self.namespaces

@@ -58,6 +58,7 @@ def load(records: Sequence[Path]) -> DrillResult | None:
 
 
 def _has_drill(path: Path) -> bool:
+    """Whether a record has a line about a drill. Searches the bytes, so that other records are not parsed."""
     return any(b'"kind":"drill.' in line for line in raw_lines(path))
 
 
@@ -117,6 +118,7 @@ class DrillReport:
 
     def _select_milestones(self) -> list[tuple[int, Event]]:
         """Prefers the first event of each kind, and then the last."""
+        # Later items overwrite earlier ones, so the reversed timeline leaves the first number of each kind.
         firsts = {event.kind: number for number, event in reversed(self.timeline)}
         lasts = {event.kind: number for number, event in self.timeline}
 
@@ -142,15 +144,16 @@ class DrillReport:
 
     @property
     def headline(self) -> str:
+        """The verdict and the objectives that were met, such as ``Passed: 2 of 2 objectives met``."""
         verdict = str(self.drill.verdict).capitalize()
         objectives = self.drill.objectives.values()
         if not objectives or not self.drill.intact:
             return verdict
 
         met = sum(objective.verdict is Verdict.PASSED for objective in objectives)
-        link = (
-            ", with" if met == len(objectives) and self.drill.verdict is not Verdict.PASSED else ":"
-        )
+        # A drill can meet all of its objectives and still not pass: "Failed, with 2 of 2 objectives met".
+        despite_objectives = met == len(objectives) and self.drill.verdict is not Verdict.PASSED
+        link = ", with" if despite_objectives else ":"
         return f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met"
 
     @cached_property
@@ -206,6 +209,7 @@ class DrillReport:
         markers = []
         label_x = -math.inf
         for index, (number, event) in enumerate(self.milestones, start=1):
+            # Leave room on the right for the labels that follow.
             rightmost = width - _AXIS_MARGIN - _MARKER_WIDTH * (len(self.milestones) - index)
             label_x = min(max(self._x(event, width), label_x + _MARKER_WIDTH), rightmost)
             markers.append((number, self._x(event, width), label_x))
@@ -227,12 +231,16 @@ class DrillReport:
         return spans
 
     def _x(self, event: Event, width: int) -> float:
-        first = self.timeline[0][1].time
-        last = self.timeline[-1][1].time
+        """Returns the position of an event on an axis that reaches from the first event to the last."""
+        _, first_event = self.timeline[0]
+        _, last_event = self.timeline[-1]
+        first = first_event.time
+        last = last_event.time
         share = (event.time - first) / (last - first) if last > first else 0
         return round(_AXIS_MARGIN + share * (width - 2 * _AXIS_MARGIN), 1)
 
     def offset(self, time: datetime) -> str:
+        """Formats a time relative to the first fault, or to the start of a drill without one."""
         seconds = (time - (self.fault.time if self.fault else self.drill.started)).total_seconds()
         if not seconds:
             return "0"
@@ -244,6 +252,7 @@ class DrillReport:
 
     @staticmethod
     def late(step: Step) -> bool:
+        """Whether a step took longer than its target."""
         return step.target is not None and step.duration is not None and step.duration > step.target
 
     @staticmethod
@@ -304,6 +313,7 @@ class DrillReport:
 
 
 def _urgency(verdict: Verdict) -> int:
+    """Returns a sort key: failed, inconclusive, not evaluated, and passed last."""
     if verdict is Verdict.PASSED:
         return len(WORST_FIRST)
     return WORST_FIRST.index(verdict)
@@ -316,6 +326,7 @@ def _select(rows: Iterable[_Row], limit: int, priority: Callable[[_Row], Any]) -
 
 
 def _bound(value: float | None, rounding: str) -> str:
+    """Formats one end of an interval with at most three decimals, rounded in the given direction."""
     if value is None or not math.isfinite(value):
         return "unbounded"
     thousandths = (Decimal(repr(value)) * 1000).to_integral_value(rounding)

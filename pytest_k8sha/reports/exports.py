@@ -27,10 +27,12 @@ from pytest_k8sha.rules.lint.engine.sarif import (
 )
 
 LEVELS = {"critical": "error", "high": "error", "medium": "warning", "low": "note", "": "error"}
+"""The SARIF level for each severity."""
 _MOST_RESULTS, _MOST_TAGS = MAX_RESULTS, 20
 """GitHub rejects a SARIF file with more results in a run, or more tags on a rule."""
 _TAGS = {Verdict.FAILED: "failure", Verdict.INCONCLUSIVE: "error", Verdict.NOT_EVALUATED: "skipped"}
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+"""The characters that XML 1.0 does not allow."""
 
 
 def write(
@@ -90,6 +92,7 @@ def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str
 
 
 def _problems(model: ReportModel) -> list[str]:
+    """Returns why the run is incomplete, with the reason of each unusable cluster."""
     return [*unproved(model), *(cluster.problem for cluster in model.missing)]
 
 
@@ -124,7 +127,7 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
         "level": LEVELS[offender.severity],
         "message": {"text": message},
         "locations": [location],
-        # The second one is for GitHub.
+        # GitHub recognizes an alert across uploads by the second one.
         "partialFingerprints": {
             "k8shaFinding/v1": offender.id,
             "primaryLocationLineHash": offender.id,
@@ -154,7 +157,10 @@ def _text(offender: Offender) -> str:
 
 
 def as_junit(model: ReportModel) -> str:
-    """A test suite for each cluster. Inconclusive results and lost clusters are errors; accepted ones are skipped."""
+    """Returns JUnit XML with a test suite for each cluster.
+
+    Inconclusive results and lost clusters are errors; accepted ones are skipped.
+    """
     root = ET.Element("testsuites", name="k8sha")
     foreign = foreign_clusters(model)
     for cluster in model.clusters:
@@ -191,12 +197,14 @@ def as_junit(model: ReportModel) -> str:
 
 
 def _case(result: Result, *, foreign: bool) -> ET.Element:
-    name = (
-        f"{result.check} {result.title} {''.join(result.nodeid.partition('[')[1:])}"
-        if result.check
-        else result.name
-    )
-    name = f"{name.strip()} (on a copy)" if result.on_copy else name
+    """Returns a result as a ``testcase`` element."""
+    name = result.name
+    if result.check:
+        _, bracket, parameters = result.nodeid.partition("[")
+        name = f"{result.check} {result.title} {bracket}{parameters}"
+    if result.on_copy:
+        name = f"{name.strip()} (on a copy)"
+
     classname = f"{result.cluster or 'fleet'}.{result.suite or 'tests'}"
     case = ET.Element(
         "testcase", classname=classname, name=name.strip(), time=f"{result.duration:.3f}"
@@ -207,6 +215,7 @@ def _case(result: Result, *, foreign: bool) -> ET.Element:
         name="k8sha.verdict",
         value=str(result.verdict),
     )
+
     findings = list(of_result(result, foreign=foreign))
     if result.accepted:
         ET.SubElement(case, "skipped", message=f"accepted {findings[0].accepted}")

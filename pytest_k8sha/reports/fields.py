@@ -59,7 +59,7 @@ class Else:
     def __call__(self, _invalid: object) -> Any:
         if not isinstance(self.default, dict):
             return self.default
-        return {**self.default}
+        return {**self.default}  # a copy, so that no two values share one dictionary
 
 
 def read(cls: type[T], data: Any) -> T:
@@ -150,6 +150,8 @@ def _instance(kind: Any, value: Any) -> Any:
 
 
 def _either(first: Reader, second: Reader) -> Reader:
+    """Returns a reader that tries ``first``, and ``second`` if the value is invalid for that."""
+
     def convert(value: object) -> Any:
         try:
             return first(value)
@@ -160,6 +162,7 @@ def _either(first: Reader, second: Reader) -> Reader:
 
 
 def _number(kind: type[float], value: Any, minimum: float = -sys.float_info.max) -> float:
+    """Reads a finite number of at least ``minimum``. It compares the exact type, so that a bool is no number."""
     if type(value) not in {int, kind} or not isfinite(value) or value < minimum:
         raise ValueError("not a finite number")
     return kind(value)

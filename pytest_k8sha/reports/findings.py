@@ -1,4 +1,9 @@
-"""What identifies a finding: its check, cluster, object and cause code; for a finding without a code, its text."""
+"""What identifies a finding: its check, cluster, object and cause code; for a finding without a code, its text.
+
+The same finding must get the same id in every run, so that it can be accepted, and reported as new only once.
+Therefore `stable` first replaces what varies between runs: the pod ``web-5d78c9869d-x7k2p`` becomes ``web-…``. An
+`Offender` is a failed finding in that form, and `match` pairs the offenders of two runs.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +38,7 @@ _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]{5}"
 _POD = re.compile(rf"-(?:[4-9bcdf]{{6,10}}|(?:2[89]|3\d)\d{{6}})-{_RANDOM}\b")
 """The suffix that a pod's name adds to the name of its Deployment or CronJob."""
 _NONCE = re.compile(r"(?<=-)[0-9a-f]{10}\b")
+"""The random suffix of a name that a run creates, as in ``probe-3fa9c04b1e``."""
 _MADE_BY_CHECKS = "k8sha(?:-[a-z]+)*|acme|globex|app|claim|pod|probe|pv|secret|svc|token|volume"
 _NONCE_OF_CHECKS = re.compile(rf"\b((?:{_MADE_BY_CHECKS})-)[0-9a-f]{{10}}\b")
 _LOCAL_PORT = re.compile(r"\b((?:192\.0\.2\.\d+|127\.0\.0\.1):)\d+\b")
@@ -44,6 +50,7 @@ _EQUAL_NAMESPACES = re.compile(
 _DATE = re.compile(r"\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?")
 _UNITS = r"ms|s|min|h|(?:second|minute|hour|day|request|write|error|attempt)s?|[KMG]iB"
 _MEASURED = re.compile(rf"(?<![\w.])\d[\d.,]*(?: of \d[\d.,]*)?(?= ?(?:%|(?:{_UNITS})\b))")
+"""A number before a unit: the ``1.5`` of ``1.5 s``, or the ``3 of 200`` of ``3 of 200 requests``."""
 
 
 @dataclass(frozen=True)
@@ -85,6 +92,7 @@ class Offender:
             ref, related, symptom_of = legacy_findings.fields(
                 self.name, self.code, self.seen, self.remedy
             )
+            # The class is frozen, so the fields cannot be assigned.
             vars(self).update(object=ref, related=self.related or related)
             vars(self).update(symptom_of=self.symptom_of or symptom_of)
 
@@ -107,6 +115,7 @@ class Offender:
 
     @property
     def claim(self) -> narrowing.Claim:
+        """The finding in the form that `narrowing` compares."""
         binding = self.find(*BINDINGS)
         name = self.subject_with_sources
         return narrowing.Claim(
@@ -196,12 +205,12 @@ def inconclusive_subjects(result: Result, *, foreign: bool) -> dict[int, Offende
 
 
 def all_inconclusive_subjects(model: ReportModel) -> list[Offender]:
+    """Returns the `inconclusive_subjects` of all results."""
     foreign = foreign_clusters(model)
-    return [
-        o
-        for r in model.results
-        for o in inconclusive_subjects(r, foreign=r.cluster in foreign).values()
-    ]
+    subjects: list[Offender] = []
+    for result in model.results:
+        subjects += inconclusive_subjects(result, foreign=result.cluster in foreign).values()
+    return subjects
 
 
 def _breach(rule: str, observation: str, title: str) -> str:
@@ -334,15 +343,13 @@ def _narrowed(
     for old in earlier:
         if old.check in checks:
             for claim in narrowing.claims(*old.claim):
-                before.setdefault((old.check, old.cluster, narrowing.holder(claim)), {})[claim] = (
-                    old
-                )
+                key = old.check, old.cluster, narrowing.holder(claim)
+                before.setdefault(key, {})[claim] = old
 
     for new in current:
         if new.check in checks:
-            now.setdefault((new.check, new.cluster, narrowing.holder(new.claim)), []).append(
-                new.claim
-            )
+            key = new.check, new.cluster, narrowing.holder(new.claim)
+            now.setdefault(key, []).append(new.claim)
 
     matches = {}
     for new in unmatched:
@@ -365,9 +372,12 @@ def _names(offender: Offender) -> list[str]:
 
 
 def _same_cause(old: Offender, new: Offender, names: list[str]) -> bool:
-    return (old.name in names and old.cause == new.cause) or legacy_findings.has_code(
-        old.name, old.cause, new.code
-    )
+    """Whether an earlier finding without a code has the cause of a new one, by its text or by the code that it
+    implies.
+    """
+    if old.name in names and old.cause == new.cause:
+        return True
+    return legacy_findings.has_code(old.name, old.cause, new.code)
 
 
 class History:
@@ -385,6 +395,7 @@ class History:
         cluster = result["cluster"]
         foreign = cluster in self._foreign
         uids = self._uids.get(cluster)
+        # The name stood for another cluster in the earlier runs, so every finding is new.
         if foreign and uid and uids and uid not in uids:
             return
 

@@ -35,6 +35,7 @@ class Target:
 
     @classmethod
     def of(cls, model: ReportModel, name: str) -> Target:
+        """Returns the target for a cluster of the report, from the facts that the run recorded."""
         facts = next((cluster.facts for cluster in model.clusters if cluster.name == name), {})
         # A fix is for the cluster that was copied.
         prefix = "source_" if copies.is_twin(facts) else ""
@@ -43,11 +44,13 @@ class Target:
         )
 
     def __str__(self) -> str:
+        cluster = f"cluster {self.name}" if self.name else "no specific cluster"
         context = f"context {self.context}" if self.context else "check your current context"
-        return f"{f'cluster {self.name}' if self.name else 'no specific cluster'} ({context})"
+        return f"{cluster} ({context})"
 
     @property
     def kubectl(self) -> str:
+        """The command ``kubectl`` with the options that select this cluster."""
         return commands.command(
             "kubectl {}", commands.options(kubeconfig=self.kubeconfig, context=self.context)
         )
@@ -101,6 +104,7 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
     """Returns the plan for problems, in their order. ``context`` replaces the context that the run used."""
     problems = list(problems)
     result = Plan(decisions=[problem for problem in problems if problem.fix is None])
+    # The changes that are planned for each object, each with the number of its step.
     earlier: dict[tuple[str, ...], list[tuple[Change, int]]] = {}
     for fix, members in _combined(problems):
         problem = members[0]
@@ -122,6 +126,7 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
                     f"step {conflict} changes {_name(change)} too: apply it, then run the checks again"
                 )
 
+        # The commands of a step with warnings are not run, so later steps cannot rely on them.
         if not warnings:
             for change in step.changes:
                 earlier.setdefault(_key(problem, change), []).append((change, step.number))
@@ -142,6 +147,7 @@ def _combined(problems: Sequence[Problem]) -> Iterator[tuple[Fix, list[Problem]]
 
 
 def _key(problem: Problem, change: Change) -> tuple[str, ...]:
+    """Identifies the object that a change applies to."""
     return problem.cluster, change.api_version, change.kind, change.namespace, change.name
 
 
@@ -159,6 +165,7 @@ def _name(change: Change) -> str:
 
 
 def _description(change: Change) -> str:
+    """Describes a change in one sentence, for the comment above its YAML."""
     if change.patch_field:
         return (
             f"Kustomize patch for {_name(change)}; in {change.managed_by}, add it to {change.patch_field}. If the same "
@@ -193,9 +200,11 @@ def step_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
 def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
     """Like `step_lines`, without the title of the problem."""
     yield from comment(f"On {step.target}: {step.summary}")
+    # Each distinct outcome is printed once, with the id of the first problem that has it.
     rehearsals = {str(problem.rehearsal): problem.id for problem in reversed(step.problems)}
     for text, problem_id in reversed(rehearsals.items()):
-        yield from comment(f"The patch{f' of [{problem_id}]' * (len(rehearsals) > 1)} was {text}.")
+        of_problem = f" of [{problem_id}]" if len(rehearsals) > 1 else ""
+        yield from comment(f"The patch{of_problem} was {text}.")
 
     for problem in step.problems:
         remaining = fix_text.unresolved(problem)
@@ -227,12 +236,15 @@ def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
 
     if not warnings:
         for change in step.changes:
+            # A change to the pod template starts a rollout, which must finish before the next step.
             if change.is_workload_patch and "template" in change.body.get("spec", {}):
                 wait = f"{step.target.rollout('status', change)} --timeout={ROLLOUT_TIMEOUT}"
                 yield f"{wait} || {_abort(_undo(step, change))}" if exits else wait
 
 
 def _undo(step: Step, change: Change) -> str:
+    """Returns the message for a rollout that did not finish, with the command that reverts it."""
+    # A StatefulSet waits for its broken pod to become ready, even after its template is reverted.
     stuck = ", and then delete its pod that is not ready" if change.kind == "StatefulSet" else ""
     return (
         f"step {step.number}: the rollout of {_name(change)} did not finish, so no later step was run. To restore its "
@@ -241,6 +253,7 @@ def _undo(step: Step, change: Change) -> str:
 
 
 def _abort(message: str) -> str:
+    """Returns shell code that prints a message to stderr and exits."""
     return f"{{ printf '%s\\n' {commands.quote(message)} >&2; exit 1; }}"
 
 
@@ -301,12 +314,14 @@ def _file_ending(change: Change) -> str:
 
 
 def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:
+    """Yields the lines of the script for one cluster."""
     yield "#!/bin/sh"
     yield from comment(
         f"The fixes for {target}. Read them before you run this script. It waits for each rollout, and stops at the "
         "first error. It does not read the YAML files next to it, which have the same changes for your repository."
     )
     yield "set -eu"
+    # The UID of the namespace kube-system identifies a cluster, whatever its context is called.
     if target.uid:
         message = one_line(
             f"nothing was changed: kubectl is not connected to the cluster {target.name}"

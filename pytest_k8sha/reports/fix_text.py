@@ -33,8 +33,10 @@ def command(change: Change, *, kubeconfig: str = "", context: str = "") -> str:
     if change.namespace:
         line = commands.command("kubectl {} -n {}", options, change.namespace)
 
-    patch = f" {commands.command('--type {} -p {}', change.patch_type, _json(change.body))}"
-    patch = patch if change.action == "patch" else ""
+    patch = ""
+    if change.action == "patch":
+        patch = f" {commands.command('--type {} -p {}', change.patch_type, _json(change.body))}"
+
     if not change.name.isprintable():  # JSON can express every name, unlike an argument
         reference = {
             "apiVersion": change.api_version,
@@ -74,6 +76,7 @@ def as_kustomize(change: Change) -> str:
     if not change.patch_field:
         return ""
 
+    # Kustomize reads the name and the namespace of a target as regular expressions.
     target = {"kind": change.kind, "name": re.escape(change.name).replace("\\-", "-")}
     if change.namespace:  # Kustomize treats a manifest without a namespace as one in `default`
         target["namespace"] = f"{change.namespace}|default"
@@ -84,7 +87,10 @@ def as_kustomize(change: Change) -> str:
 
 
 def _kustomize_bodies(change: Change) -> list[Any]:
-    """A JSON patch sets the spread constraints, because Kustomize mishandles `REPLACE` if a manifest has none."""
+    """Returns the patches that make a change in Kustomize.
+
+    A JSON patch sets the spread constraints, because Kustomize mishandles `REPLACE` if a manifest has none.
+    """
     if change.patch_type == "json":
         return [change.body]
 

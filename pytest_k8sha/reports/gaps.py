@@ -31,7 +31,7 @@ def partly_checked(model: ReportModel) -> list[Result]:
 
 
 def counts(model: ReportModel) -> str:
-    """Returns a text such as ``8 not evaluated (2 critical), 1 inconclusive, 3 partly checked``. Empty if every check
+    """Returns a text such as ``8 not evaluated (2 critical), 1 inconclusive, 3 partial``. Empty if every check
     has a verdict for all of its subjects."""
     parts = []
     for verdict in (Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE):
@@ -94,6 +94,7 @@ def details(model: ReportModel) -> Iterator[str]:
                 ", ".join(dict.fromkeys(_name(result, model) for result in results)), " " * 9
             )
 
+    # With one finding, the reason above has said it all.
     with_subjects = [
         result for result in model.with_verdict(Verdict.INCONCLUSIVE) if result.findings[1:]
     ]
@@ -122,6 +123,7 @@ def details(model: ReportModel) -> Iterator[str]:
 
 
 def _name(result: Result, model: ReportModel) -> str:
+    """Returns the name of a result, with its cluster if the run has several."""
     several = sum(bool(cluster.name) for cluster in model.clusters) > 1
     if several and result.cluster:
         return f"{result.name} on {result.cluster}"

@@ -65,9 +65,11 @@ SUBJECTS_FOLDED = 200
 BLOCKS_WHOLE = 40
 """The number of failed results per check that are shown in full. Further ones get one line each."""
 DIAGNOSTICS_LIMIT = 6_000
+"""The most characters of one section of diagnostics."""
 FAILURE_BUDGET = 3_000_000
 """The total characters for failures that are shown in full. A long to-do list takes a part of them."""
 MATRIX_ROWS = 1_500
+"""Beyond this many rows, the matrix omits the checks that passed everywhere; beyond four times as many, all."""
 PASSED_FOLD = 60
 """With more checks than this, the matrix collapses those that passed on all clusters."""
 
@@ -97,7 +99,9 @@ class Failure:
     group: Group
     anchor: str
     blocks: list[Block] = field(default_factory=list)
+    """The results that are shown in full."""
     rest: list[Result] = field(default_factory=list)
+    """The results that get one line each."""
 
     @property
     def clusters(self) -> list[str]:
@@ -115,6 +119,8 @@ class Cell:
 
 @dataclass
 class Row:
+    """One check in the matrix, with a cell for each cluster."""
+
     group: Group
     anchor: str
     cells: list[Cell]
@@ -122,7 +128,9 @@ class Row:
 
 @dataclass
 class Matrix:
-    """The rows by suite; ``omitted`` counts rows that passed everywhere and are listed with the passed ones only."""
+    """The table of verdicts by check and cluster, with its rows by suite. ``omitted`` counts the rows beyond
+    `MATRIX_ROWS`.
+    """
 
     open: dict[str, list[Row]]
     folded: dict[str, list[Row]]
@@ -345,6 +353,7 @@ def _bar(totals: Totals, width: int = 1000) -> list[tuple[Verdict, int, int]]:
         segments.append((verdict, at, size))
         at += size
 
+    # The sizes were rounded down, so the last segment takes the remainder.
     if segments:
         verdict, start, _ = segments[-1]
         segments[-1] = (verdict, start, width - start)
@@ -385,13 +394,14 @@ def _failures(
 
 
 def _block(result: Result, budget: int) -> tuple[Block, int]:
+    """Returns the block of a failed result with as many findings as the budget allows, and its estimated characters."""
     broken = result.with_verdict(Verdict.FAILED)
     cost = 700
     shown_count = 0
     for finding in broken[: SUBJECTS_OPEN + SUBJECTS_FOLDED]:
         parts = (finding.subject, finding.seen, finding.rule, finding.remedy)
         cost += 150 + sum(min(len(part), TEXT_LIMIT) for part in parts)
-        if cost > budget and shown_count:
+        if cost > budget and shown_count:  # the first finding is always shown
             break
         shown_count += 1
 
@@ -445,6 +455,7 @@ def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
 
 
 def _cell(results: list[Result]) -> Cell:
+    """Returns the cell for the results of one check on one cluster: their combined verdict, and a short note."""
     if not results:
         return Cell(None, 0, "")
 

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     )
 
 _RUN_TUPLES = ("argv", "clusters", "namespaces", "teams")
+"""The fields of a run that are tuples, and are exported as lists."""
 
 
 def as_json(
@@ -47,6 +48,7 @@ def as_json(
 
 
 def _overview(model: ReportModel) -> dict[str, Any]:
+    """Returns the headline, the totals, and what limits the trust in the records."""
     summary = headline(model)
     return {
         "headline": {"verdict": str(summary.tone), "text": summary.text, "more": summary.more},
@@ -138,6 +140,7 @@ def _todo_item(item: TodoItem) -> dict[str, Any]:
 
 
 def _fix(problem: Problem, target: Target) -> dict[str, Any] | None:
+    """Returns the patch of a problem with the commands that apply it, or None if it has no patch."""
     fix = problem.fix
     if not fix:
         return None
@@ -198,6 +201,7 @@ def _exceptions(exceptions: Exceptions) -> dict[str, Any]:
 
 
 def _rule(rule: Rule) -> dict[str, Any]:
+    """Returns an exception as JSON data. Its keys ``code`` and ``targets`` are omitted if they are empty."""
     empty = {name for name in ("code", "targets") if not getattr(rule, name)}
     return rule.model_dump(mode="json", exclude=empty)
 

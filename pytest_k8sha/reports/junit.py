@@ -59,6 +59,7 @@ def read(path: Path) -> list[Case]:
 
 
 def _case(element: Element) -> Case:
+    """Converts a ``testcase`` element. JUnit has no inconclusive outcome, so a property of the plugin tells it."""
     file = element.get("file")
     name = element.get("name", "")
     title = f"{file or element.get('classname', '')}::{name}"
@@ -79,6 +80,7 @@ def markdown(cases: Iterable[Case]) -> str:
     cases = list(cases)
     open_cases = [case for case in cases if case.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}]
     lines = [f"### {headline(cases)}", ""]
+
     shown = size = 0
     for case in sorted(open_cases, key=lambda case: case.verdict is Verdict.INCONCLUSIVE)[:SHOWN]:
         details = "\n".join(_details(case))
@@ -106,18 +108,16 @@ def headline(cases: list[Case]) -> str:
     if not ran:
         return "No test ran"
 
-    parts = (
-        [f"{counts[Verdict.FAILED]} of {plural(ran, 'test')} failed"]
-        if counts[Verdict.FAILED]
-        else []
-    )
-    parts += (
-        [f"{counts[Verdict.INCONCLUSIVE]} inconclusive"] if counts[Verdict.INCONCLUSIVE] else []
-    )
+    parts = []
+    if counts[Verdict.FAILED]:
+        parts.append(f"{counts[Verdict.FAILED]} of {plural(ran, 'test')} failed")
+    if counts[Verdict.INCONCLUSIVE]:
+        parts.append(f"{counts[Verdict.INCONCLUSIVE]} inconclusive")
     return ", ".join(parts) or f"{plural(ran, 'test')} passed"
 
 
 def _details(case: Case) -> Iterator[str]:
+    """Yields a collapsed block with the output of a test. A long output keeps its end, from the start of a line."""
     text = case.text.strip()
     encoded = text.encode()
     if len(encoded) > LONGEST:

@@ -37,7 +37,7 @@ def badge(verdict: Verdict | str) -> str:
 
 
 def plural(count: int, singular: str, many: str = "") -> str:
-    """``1 check``, ``2 checks``."""
+    """Returns a count with its noun: ``1 check``, ``2 checks``. ``many`` is the plural if adding an s is wrong."""
     return f"{count:,} {singular if count == 1 else many or singular + 's'}"
 
 
@@ -158,6 +158,7 @@ def unjudged_critical(model: ReportModel) -> str:
 
 
 def _missing(model: ReportModel) -> Headline:
+    """Returns the headline of a run in which some clusters could not be used."""
     reasons = "; ".join(dict.fromkeys(cluster.problem for cluster in model.missing))
     unusable = f"{_clusters([cluster.name for cluster in model.missing], model)} could not be used"
     some = model.totals.judged
@@ -171,9 +172,9 @@ def _unexplained(model: ReportModel) -> str:
         attempt.run
         for result in model.results
         for attempt in result.history
-        if attempt.verdict in WORST_FIRST[:2]
+        if attempt.verdict in WORST_FIRST[:2]  # failed or inconclusive
     }
-    # 5: there was no test.
+    # pytest exits with 5 if it ran no test.
     if all(run.exitstatus in {None, 0, 5} or run.id in explained for run in model.runs):
         return ""
     return "But pytest ended with an error: something other than a check failed, or a file could not be collected."
@@ -269,6 +270,7 @@ def seconds(value: float | None) -> str:
     """Formats a duration: ``12 ms``, ``3.4 s``, ``2 min 5 s``."""
     if value is None:
         return "unknown"
+    # The limits are where rounding would give "1000 ms" and "100.0 s".
     if value < 0.9995:
         return f"{value * 1000:.0f} ms"
     if value < 99.95:

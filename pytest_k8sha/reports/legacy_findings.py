@@ -33,18 +33,24 @@ NAME = "[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
 _LABEL = "[a-z0-9][a-z0-9…-]*"
 """Like `NAME`, with a placeholder for a random part."""
 _REF = re.compile(rf"([A-Z]\w+) (?:({_LABEL})/)?(\S+)")
+"""A whole reference, such as ``Deployment shop/web`` or ``Node a``."""
 _NAMESPACED = re.compile(rf"\b[A-Z]\w+ {_LABEL}/[^\s,;:()]+")
+"""A namespaced object anywhere in a text."""
 _LEADING_OBJECT = re.compile(
     rf"(?:users of )?(\w[\w.]*) ({_LABEL})/([a-z0-9](?:[a-z0-9.…-]*[a-z0-9…])?)"
 )
 _LEADING_NAMESPACE = re.compile(rf"(?:[Nn]amespace )({_LABEL})|({_LABEL})(?=$|[:,] | ->)")
+"""The namespace in ``Namespace shop``, or in ``shop: …``."""
 _LEADING_TENANT = re.compile(r"(?:tenants? .+ → )?tenant ([^\s,:]+)")
+"""The tenant in ``tenant acme``, or the destination in ``tenant acme → tenant globex``."""
 _PERSONA = re.compile(r"[\w -]+ \(([^\s()]+)\)")
+"""A persona with its user name, such as ``acme developer (ada)``."""
 _BINDING = re.compile(r"\b(?:Cluster)?RoleBinding [^\s,]+")
 _WORKLOAD_OF_BUDGET = re.compile(
     rf"(?: replicas \(|allows no eviction of )({_NAMESPACED.pattern})(?:\)|, because)"
 )
 _CONNECTION_TARGET = re.compile(rf" → ({_LABEL})/")
+"""The namespace after the arrow in ``… → shop/web``."""
 
 _NAMESPACES = (
     re.compile(rf"\b[A-Z]\w+ ({NAME})/[a-z0-9]"),
@@ -53,6 +59,7 @@ _NAMESPACES = (
     re.compile(rf"^({NAME}): pod-security\."),
 )
 _PREFIX = re.compile(rf"(?:[\w.]+ )?({NAME})/|({NAME})(?::|$)")
+"""What may be a namespace at the start of ``shop/web``, ``Pod shop/web`` or ``shop: …``."""
 _LAST_TENANT = re.compile(rf".*\btenant ({NAME})")
 _DESTINATION = re.compile(r"→ ((?:tenant |namespace )?\S+)")
 _ANY_NAMESPACE = re.compile(r"and \d+ more|cluster-wide|cluster scope|several namespaces")
@@ -72,14 +79,15 @@ def fields(
     related = []
     if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(message)):
         related.append(parse_ref(workload[1]))
-    # It usually has the name of its workload.
+    # An autoscaler usually has the name of its workload.
     if code == "single-replica" and "minReplicas" in remedy:
         related.append(ObjectRef("HorizontalPodAutoscaler", ref.name, ref.namespace, ""))
 
     grant = _GRANT.search(message)
     if grant:
-        binding, _, namespace = grant[2].partition("/")
-        related.append(ObjectRef(grant[1], binding, namespace, ""))
+        kind, binding_name, _ = grant.groups()
+        binding, _, namespace = binding_name.partition("/")
+        related.append(ObjectRef(kind, binding, namespace, ""))
     elif match := _BINDING.match(name) or _BINDING.search(code):
         related.append(parse_ref(match[0]))
 
@@ -95,6 +103,7 @@ def fields(
 
 @lru_cache(maxsize=16_384)
 def _object(name: str) -> ObjectRef:
+    """Returns the object that the name of a finding refers to: a tenant, a namespaced object, a cluster or another."""
     tenant = _LEADING_TENANT.match(name)
     if tenant:
         return ObjectRef.for_name(tenant[1], "Tenant")
@@ -108,10 +117,11 @@ def _object(name: str) -> ObjectRef:
 
 
 def parse_ref(text: str) -> ObjectRef:
-    """The inverse of ``str(ref)``, without the API version."""
+    """Parses a text such as ``Deployment shop/web``. It is the inverse of ``str(ref)``, without the API version."""
     match = _REF.fullmatch(text)
     if match:
-        return ObjectRef(match[1], match[3], match[2] or "", "")
+        kind, namespace, name = match.groups()
+        return ObjectRef(kind, name, namespace or "", "")
     return ObjectRef.for_name(text)
 
 
@@ -125,7 +135,8 @@ def namespaced_object(ref: ObjectRef | None, text: str) -> ObjectRef | None:
     if not match:
         return None
 
-    return ObjectRef(match[1], match[3], match[2], "")
+    kind, namespace, name = match.groups()
+    return ObjectRef(kind, name, namespace, "")
 
 
 def recorded_object(finding: Mapping[str, Any]) -> ObjectRef | None:
@@ -270,11 +281,13 @@ def _table() -> dict[str, dict[str, str]]:
 
 @cache
 def _subjects() -> list[tuple[re.Pattern[str], str]]:
+    """Returns the pattern of each earlier subject, with the template of its current name."""
     return [(re.compile(pattern), name) for pattern, name in _table()["subjects"].items()]
 
 
 @cache
 def _causes() -> dict[str, re.Pattern[str]]:
+    """Returns, by cause code, the pattern of the text that earlier releases wrote for it."""
     return {code: re.compile(pattern, re.DOTALL) for code, pattern in _table()["causes"].items()}
 
 
@@ -298,13 +311,16 @@ def has_code(name: str, cause: str, code: str) -> bool:
 
 
 def _describes(name: str, cause: str, code: str) -> bool:
+    """Whether a stored subject and cause match the table's pattern for one code."""
     text = f"{name}: {cause}"
     causes = _causes()
     kind, _, values = code.partition(":")
+    # The table may have a pattern for each single value.
     keys = [f"{kind}:{value}" for value in values.split(",")]
     if all(key in causes for key in keys):
         return all(causes[key].search(text) for key in keys)
 
+    # Otherwise the longest prefix of the code has the pattern, whose groups must hold the remaining values.
     key = code
     while key and key not in causes:
         key = key.rpartition(":")[0]

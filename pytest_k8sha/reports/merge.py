@@ -65,6 +65,7 @@ def merge_files(paths: Iterable[Path]) -> ReportModel:
 
 
 def _beginning(path: Path) -> tuple[str, str, str]:
+    """Returns a sort key that orders records by their first line."""
     first = next(Reader(path).lines, None)
     if first:
         return (first["time"], first["hash"], str(path))
@@ -72,12 +73,16 @@ def _beginning(path: Path) -> tuple[str, str, str]:
 
 
 class _Merger:
+    """Takes records one line at a time, and builds one model from them."""
+
     def __init__(self) -> None:
         self.seen: dict[str, RunView] = {}
+        """The run of each line that was read, by the line's hash."""
         self.results: list[tuple[RunView, Entry]] = []
         self.causes: dict[int, dict[str, Any]] = {}
         """The fields ``cause`` and ``selected`` of the results that have them, by the ``id`` of the result."""
         self.facts: dict[str, tuple[str, dict[str, Any]]] = {}
+        """The newest description of each cluster, with its time."""
         self.uids: dict[str, dict[str, None]] = {}
         self.twins: set[tuple[int, str]] = set()
         """The ``id`` of a run, and the name of one of its clusters."""
@@ -90,6 +95,7 @@ class _Merger:
         self.dependencies: dict[str, DependencyMap] = {}
 
     def add(self, record: RecordFile | Reader) -> None:
+        """Adds the lines of a record that were not seen before, and its digest."""
         run: RunView | None = None
         for line in record.lines:
             if line["hash"] in self.seen:
@@ -107,12 +113,14 @@ class _Merger:
             (d.head, d.length, d.problems) == (record.head, record.length, problems)
             for d in self.digests
         ):
-            return
+            return  # the same record was given twice
 
+        # A last line that a crash cut off is no sign of a change.
         intact = all(problem.kind == "cut" for problem in record.problems)
         self.digests.append(Digest(record.path, record.head, record.length, intact, problems))
 
     def _start(self, line: Line) -> RunView:
+        """Begins a run, at its ``run.start`` or at the first line of a record that lacks one."""
         data = line["data"] if line["kind"] == "run.start" else {}
         run = read(RunView, {**data, "id": data.get("run") or "unknown", "started": line["time"]})
         if not run.namespaces:  # records of earlier releases have them only in the command line
@@ -123,6 +131,7 @@ class _Merger:
         return run
 
     def _line(self, line: Line, run: RunView) -> None:
+        """Adds one line of a run, according to its kind."""
         data = line["data"]
         match line["kind"]:
             case "result":
@@ -172,13 +181,15 @@ class _Merger:
                 pass
 
     def _cluster(self, name: str, time: str, data: dict[str, Any], run: RunView) -> None:
+        """Adds the line that describes a cluster of a run."""
         if copies.is_twin(data):
             self.twins.add((id(run), name))
 
-        # Each twin has a new one.
+        # Each copy has a new UID, so it is identified by that of its source.
         uid = _text(data.get("source_uid" if copies.is_twin(data) else "uid"))
         if uid:
             self.uids.setdefault(name, {})[uid] = None
+        # A cluster that a run creates has a new UID each time. Without it, the results of reruns still merge.
         if uid or data.get("made"):
             run.uids[name] = "" if data.get("made") else uid
         if name not in self.facts or self.facts[name][0] <= time:
@@ -222,7 +233,7 @@ class _Merger:
         """Returns the result that counts for each check, cluster, test and filter."""
         by_identity: dict[tuple[object, ...], list[Entry]] = {}
         for run, entry in self.results:
-            result = entry[-1]
+            *_, result = entry
             # A result without a cluster is about all clusters of its run.
             names = [result.cluster] if result.cluster else run.clusters
             result.on_copy |= any((id(run), name) in self.twins for name in names)
@@ -230,7 +241,7 @@ class _Merger:
             identity = (result.check, result.cluster, result.nodeid, result.selection, *clusters)
             by_identity.setdefault(identity, []).append(entry)
 
-        results = [_counting(entries) for entries in by_identity.values()]
+        results = [_effective_result(entries) for entries in by_identity.values()]
         results.sort(key=lambda result: (result.suite, result.check, result.nodeid, result.cluster))
         return results
 
@@ -272,14 +283,15 @@ class _Merger:
         return uids.pop() if len(uids) == 1 else "unknown"
 
 
-def _counting(entries: list[Entry]) -> Result:
+def _effective_result(entries: list[Entry]) -> Result:
     """Returns the newest evaluated result, or else the newest, with the others as its history."""
     results = [entry[-1] for entry in sorted(entries, key=lambda entry: entry[:-1], reverse=True)]
-    counts = next(
-        (result for result in results if result.verdict is not Verdict.NOT_EVALUATED), results[0]
-    )
-    counts.history = tuple(Earlier(r.verdict, r.started, r.run) for r in results if r is not counts)
-    return counts
+    evaluated = (result for result in results if result.verdict is not Verdict.NOT_EVALUATED)
+    effective = next(evaluated, results[0])
+
+    replaced = [result for result in results if result is not effective]
+    effective.history = tuple(Earlier(r.verdict, r.started, r.run) for r in replaced)
+    return effective
 
 
 def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:

@@ -1,4 +1,11 @@
-"""The data model of a report: results by check and cluster, totals, clusters and runs."""
+"""The data model of a report: results by check and cluster, totals, clusters and runs.
+
+A `ReportModel` holds one `Result` for each test on each cluster, and a result holds one `Finding` for each subject
+that it reports. `Group` views the results by check, and `ClusterView` by cluster.
+
+The annotations (`Words`, `Else` and the like) tell `read` how to take a field from a record. For example,
+``Annotated[bool, Else(False)]`` gives False if the stored value cannot be read.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +41,7 @@ WORST_FIRST = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.PASSED, Verdict.NOT
 
 
 def severity_rank(severity: str) -> int:
-    """4 for critical down to 1 for low, 0 for none."""
+    """Returns a number to sort by: 4 for critical down to 1 for low, 0 for none."""
     return int(Severity[severity.upper()]) if severity else 0
 
 
@@ -224,9 +231,13 @@ class Result:
 
     @property
     def accepted(self) -> bool:
-        """Every subject was checked, and exceptions accept each one that broke the rule."""
+        """Whether exceptions accept this failure: every subject was checked, and each that broke the rule is
+        accepted.
+        """
+        # An `unfinished` of None does not count as finished: the record does not say.
         if self.verdict is not Verdict.FAILED or self.open_subjects or self.unfinished != "":
             return False
+
         has_inconclusive = self.subjects.get(Verdict.INCONCLUSIVE) or self.with_verdict(
             Verdict.INCONCLUSIVE
         )
@@ -234,11 +245,11 @@ class Result:
 
     @property
     def inconclusive_accepted(self) -> bool:
-        """The check finished with inconclusive subjects, and exceptions accept each of them."""
+        """Whether the check finished with inconclusive subjects, and exceptions accept each of them."""
         findings = self.with_verdict(Verdict.INCONCLUSIVE)
-        if self.unfinished != "" or len(findings) < max(
-            1, self.subjects.get(Verdict.INCONCLUSIVE, 0)
-        ):
+        expected = max(1, self.subjects.get(Verdict.INCONCLUSIVE, 0))
+        # A subject that the record counts but omits cannot be accepted.
+        if self.unfinished != "" or len(findings) < expected:
             return False
         return all(finding.accepted for finding in findings)
 
@@ -323,7 +334,7 @@ class ClusterView:
 
     @property
     def unjudged(self) -> int:
-        """How many tests did not run for that reason, and have no result."""
+        """How many tests did not run because of the `problem`, and have no result."""
         count = self.facts.get("unjudged")
         return count if isinstance(count, int) else 0
 
@@ -383,8 +394,8 @@ class ReportModel:
             return ""
 
         count = f"{self.left_out:,} {'finding' if self.left_out == 1 else 'findings'}"
-        unread = any(run.namespaces for run in self.runs)
-        rest = ", and the run did not check all workloads" if unread else ""
+        is_partial_run = any(run.namespaces for run in self.runs)
+        rest = ", and the run did not check all workloads" if is_partial_run else ""
         return f"Filtered to {self.selection} and cluster-wide findings: {count} of others left out{rest}."
 
     @cached_property
@@ -441,4 +452,5 @@ class ReportModel:
 
     @property
     def verified(self) -> bool:
+        """Whether every record passed verification."""
         return all(digest.verified for digest in self.digests)

@@ -19,10 +19,15 @@ from pytest_k8sha.reports import connections, legacy_findings
 
 _SEVERAL = "in several namespaces"
 _SCOPED = re.compile(rf"(.+) ({_SEVERAL}|in \S+|cluster-wide)")
+"""Matches a name that ends with a scope, such as ``… in shop`` or ``… cluster-wide``."""
 _RESOURCE = re.compile(r"([^./ ]*)\.?([^/ ]*)(\S*) ?(.*)")
+"""Splits ``deployments.apps/scale 'web'`` into resource, API group, subresource and object name."""
 _PUBLIC = re.compile(r"(public-binding:\S+):([^\s:]+ .*)")
+"""Splits ``public-binding:SUBJECT:get,list secrets`` into the part up to the subject, and the permissions."""
 _COUNTED = re.compile(r"(too-few-[a-z-]+):(\d+)")
+"""Matches a code ``too-few-…:2``, whose value is a count."""
 _PORTS = re.compile(r"(TCP|UDP|SCTP)(?: (\d[\d, -]*))?")
+"""Matches a protocol with optional ports, such as ``TCP 80, 8000-8080``."""
 _INGRESS = (*connections.OPEN_TO_ALL, "ingress-from-tenant")
 """Each includes the later ones."""
 
@@ -40,6 +45,8 @@ class Claim(NamedTuple):
 
 
 class _Permission(NamedTuple):
+    """One verb on one resource, as an RBAC rule grants it."""
+
     verb: str
     resource: str
     group: str = ""
@@ -84,7 +91,10 @@ def _claims_by_text(name: str, cause: str) -> list[Claim]:
 
 
 def holder(claim: Claim) -> str:
-    """Only claims with the same holder can cover each other."""
+    """Returns whose access a claim describes: a user's, or that to a workload.
+
+    Only claims with the same holder can cover each other.
+    """
     return _access(claim.name, claim.code).holder
 
 
@@ -163,14 +173,15 @@ def _access(name: str, code: str) -> _Access:
 
     scoped = _SCOPED.fullmatch(name)
     if scoped:
-        user, _, resource = scoped[1].rpartition("): ")
+        holder_name, scope = scoped.groups()
+        user, _, resource = holder_name.rpartition("): ")
         listings = {
             "access-allowed": legacy_findings.without_count(values)[0],
             "permission-granted": f"{values} {resource}",
             "namespace-existence-disclosed": "get namespaces",
         }
         if kind in listings:
-            return _Access(f"{user or scoped[1]} {kind}", [scoped[2]], _permissions(listings[kind]))
+            return _Access(f"{user or holder_name} {kind}", [scope], _permissions(listings[kind]))
     return _Access(name)
 
 
@@ -187,7 +198,8 @@ def _parse(listed: str) -> Iterator[_Permission]:
             if resource.startswith("/") or not (parts := _RESOURCE.fullmatch(resource)):
                 yield _Permission(verb, "", "", resource)
             else:
-                yield _Permission(verb, parts[1] + parts[3], parts[2], parts[4] or "*")
+                plural, group, subresource, name = parts.groups()
+                yield _Permission(verb, plural + subresource, group, name or "*")
 
 
 def _applies_in(old: Claim, scope: str, current: Sequence[Claim]) -> bool:
@@ -209,8 +221,11 @@ def _applies_in(old: Claim, scope: str, current: Sequence[Claim]) -> bool:
 
 
 def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:
-    """A ClusterRoleBinding is reported separately for a namespace in which the user also has a RoleBinding. Once that
-    is deleted, the namespace joins the others."""
+    """Returns the scopes in which an earlier claim applies today.
+
+    A ClusterRoleBinding is reported separately for a namespace in which the user also has a RoleBinding. Once that
+    is deleted, the namespace joins the others.
+    """
     scopes = _access(old.name, old.code).scopes
     if (old.binding_kind or legacy_findings.granted_by(old.cause)[0]) != "ClusterRoleBinding":
         return scopes
@@ -221,6 +236,7 @@ def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:
 def _by_permissions(
     claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]
 ) -> list[Claim]:
+    """Returns the earlier claims that share a permission with ``claim``, if together they have all of them."""
     granted = _access(claim.name, claim.code).permissions
     by_claim = {
         old: _access(old.name, old.code).permissions | _omitted(old, claim, earlier, current)

@@ -25,8 +25,10 @@ if TYPE_CHECKING:
 MAX_SIZE = 1_000_000
 """Bytes of the results in one report. By default, etcd accepts 1.5 MiB."""
 _OUTCOMES = ("fail", "error", "warn", "skip", "pass")
+"""The results of OpenReports, the most important first."""
 _SEVERITIES = ("critical", "high", "medium", "low", "")
 _LINT = {"error": ("fail", "high"), "warning": ("warn", "medium"), "note": ("warn", "low")}
+"""The result and the severity in OpenReports for each severity of the linter."""
 _DNS_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 
 Entry = dict[str, Any]
@@ -50,6 +52,7 @@ def of_run(model: ReportModel) -> dict[str, Any]:
 
 
 def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
+    """Yields an entry for each failed finding of a result, and for what those do not say about its verdict."""
     shared: Entry = {"severity": result.severity, "category": result.suite}
     with suppress(ValueError):
         shared["timestamp"] = {
@@ -105,6 +108,9 @@ def of_lint(result: LintResult) -> dict[str, Any]:
 
 
 def _lint_entry(finding: LintFinding, accepted: str) -> Entry:
+    """Returns the entry for a finding of the linter. An accepted one is a ``skip``, and an unchecked one an
+    ``error``.
+    """
     outcome, severity = _LINT[finding.severity]
     if accepted:
         outcome = "skip"
@@ -132,7 +138,10 @@ def _entry(
     code: str = "",
     **properties: str,
 ) -> Entry:
-    """Policy Reporter needs ``source`` in each result, and identifies a result by the property ``resultID``."""
+    """Returns one result of a report.
+
+    Policy Reporter needs ``source`` in each result, and identifies a result by the property ``resultID``.
+    """
     entry: Entry = {"source": "k8sha", "policy": policy, "rule": code or policy, "result": outcome}
     entry |= {
         "message": commands.truncate(message, 2000),
@@ -155,15 +164,17 @@ def _entry(
 
 
 def _list(entries: dict[str, list[Entry]]) -> dict[str, Any]:
+    """Returns a List with one Report for each name and namespace, and a ClusterReport for the other entries."""
     items = []
     for name, results in entries.items():
         by_namespace: dict[str, list[Entry]] = {"": []}
         for entry in results:
             ref = entry.get("resources", [{}])[0]
+            # A finding about a Namespace belongs in that namespace.
             namespace = ref.get("name" if ref.get("kind") == "Namespace" else "namespace", "")
-            by_namespace.setdefault(
-                namespace if _DNS_LABEL.fullmatch(namespace) else "", []
-            ).append(entry)
+            if not _DNS_LABEL.fullmatch(namespace):
+                namespace = ""
+            by_namespace.setdefault(namespace, []).append(entry)
 
         items += [
             _report(f"k8sha-{name}", namespace, by_namespace[namespace])
@@ -192,6 +203,7 @@ def _report(name: str, namespace: str, entries: Iterable[Entry]) -> dict[str, An
     }
 
     results = sorted(entries, key=_importance)
+    # The number of results, from the most important on, that fit in one object.
     kept = sum(size <= MAX_SIZE for size in accumulate(map(_stored_size, results)))
     if kept < len(results):
         report["configuration"] = {"limits": {"maxResults": kept}}
@@ -215,6 +227,9 @@ def _importance(entry: Entry) -> tuple[int, int]:
 
 
 def _stored_size(entry: Entry) -> int:
-    """The API server stores each of <, > and & as an escape sequence of six bytes."""
+    """Returns the bytes that an entry takes in etcd.
+
+    The API server stores each of <, > and & as an escape sequence of six bytes.
+    """
     text = json.dumps(entry)
     return len(text) + 5 * len(re.findall("[<>&]", text))

@@ -27,6 +27,7 @@ APPLIED_FACT = "applied_namespaces"
 """The key of a cluster's line that lists the namespaces in which a run applied the user's manifests."""
 
 _MADE_BY_RUN = re.compile(r"[a-z0-9-]+-[0-9a-f]{10}(?:-[a-z0-9-]+)?")
+"""A namespace whose name has the random suffix of a run, such as ``acme-3fa9c04b1e``."""
 
 
 def namespace_of(finding: Finding) -> str:
@@ -96,15 +97,16 @@ class Owners:
         namespace = namespace_of(finding)
         if namespace:
             return namespace, finding.team or self.team_of(namespace)
+
         if finding.object and finding.object.kind == "Tenant":
             tenant = finding.object.name
-        elif (
-            namespace := legacy_findings.possible_namespace(finding.subject, suite)
-        ) in self.teams:
-            return namespace, finding.team or self.team_of(namespace)
         else:
+            namespace = legacy_findings.possible_namespace(finding.subject, suite)
+            if namespace in self.teams:
+                return namespace, finding.team or self.team_of(namespace)
             tenant = legacy_findings.tenant_in(finding.name or finding.subject)
 
+        # A tenant may be known as a team, or only as the namespace of its name.
         if tenant and tenant in self.names:
             return "", finding.team or tenant
 

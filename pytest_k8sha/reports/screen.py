@@ -1,4 +1,9 @@
-"""Fits text into a limited number of terminal rows, the most important parts first."""
+"""Fits text into a limited number of terminal rows, the most important parts first.
+
+A `Part` offers several versions of itself, and `fit` picks the longest that the rows allow. For example, a part
+with the versions ``(0, [title])`` and ``(2, [title, fix])`` gets its title before any version of priority 1 gets a
+row, and its fix only after them.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +51,7 @@ def fit(parts: Sequence[Part], limit: int) -> list[str]:
 
 def rows(lines: Iterable[str]) -> int:
     """Returns the number of rows that the lines take on a terminal with `COLUMNS` columns."""
+    # -(-a // b) divides and rounds up.
     return sum(max(1, -(-_width(line) // _usable(line))) for line in lines)
 
 
@@ -175,11 +181,13 @@ def _fold(text: str, width: int) -> list[str]:
     count = max(1, width if _width(text) == len(text) else width // 2)
     if _width(text) <= width:
         return [text]
+    # Each line is the longest text that ends at a word's end, or else exactly `count` characters.
     return re.findall(rf"(.{{0,{count - 1}}}\S(?!\S)|.{{{count}}})\s*", text)
 
 
 def _lines(text: str, width: int) -> list[str]:
     """Wraps text. A command in backticks stays on one line, even if it is wider, so that it can be copied."""
+    # textwrap does not break at NUL, which stands in for the spaces of a command.
     joined = commands.replace_spaces(text, "\0")
     has_command = joined != text
 
@@ -195,6 +203,7 @@ def _lines(text: str, width: int) -> list[str]:
 
 
 def _width(text: str) -> int:
+    """Returns the columns that a text takes in a terminal. Wide characters, such as Chinese ones, take two."""
     if text.isascii():
         return len(text)
     return sum(1 + (east_asian_width(char) in "WF") for char in text)

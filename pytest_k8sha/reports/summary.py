@@ -75,15 +75,18 @@ def lines(model: ReportModel, n: int = 5, *, earlier: ReportModel | None = None)
     """Returns the terminal summary: the headline, the totals of each cluster, the ``n`` worst failures, and the changes
     since an ``earlier`` report."""
     text = [headline(model).text + "."]
-    for cluster in (
-        c for c in model.clusters if c.name or c.totals.judged or c.totals.inconclusive
-    ):
+    # Checks across clusters get a line only if one of them was evaluated.
+    clusters = [c for c in model.clusters if c.name or c.totals.judged or c.totals.inconclusive]
+    for cluster in clusters:
         text.append(f"{cluster.label}: {verdicts(cluster)}")
         if cluster.unjudged:
             text.append(f"  {cluster.problem}")
 
-    text += filter(None, [copies.notice(model)])
+    notice = copies.notice(model)
+    if notice:
+        text.append(notice)
     text += left_out(model) + skipped.lines(model) + missing_rights.lines(model)
+
     shown = worst(model, n)
     text += [str(row) for row in shown]
     rest = len(worst(model, 1_000_000)) - len(shown) if shown else 0
@@ -184,13 +187,15 @@ def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
 
 def accepted(exceptions: Exceptions, n: int = 5) -> list[str]:
     """Counts the accepted problems, and lists the expired and unused exceptions."""
-    expired = dict.fromkeys(
-        f"expired on {rule.until}{rule.owner and f' ({rule.owner})'}: {rule.label}"
-        for _, rule in exceptions.expired
-    )
+    expired: dict[str, None] = {}  # an ordered set: one exception can cover several findings
+    for _, rule in exceptions.expired:
+        owner = f" ({rule.owner})" if rule.owner else ""
+        expired[f"expired on {rule.until}{owner}: {rule.label}"] = None
+
     counts = [f"{plural(exceptions.problems, 'problem')} accepted"]
     for count, state in ((len(expired), "expired"), (len(exceptions.unused), "unused")):
-        counts += [f"{plural(count, 'exception')} {state}"] if count else []
+        if count:
+            counts.append(f"{plural(count, 'exception')} {state}")
 
     unused = [f"unused: {rule.label}: {why}" for rule, why in exceptions.unused[:n]]
     return [f"{exceptions.path}: {', '.join(counts)}", *list(expired)[:n], *unused]

@@ -1,4 +1,9 @@
-"""The tables of a report: a truth table as a grid of sources and targets, any other as rows; both bounded in size."""
+"""The tables of a report: a truth table as a grid of sources and targets, any other as rows; both bounded in size.
+
+A truth table has a row for each network path, with what was expected and observed: for example, from ``acme/web``
+to ``globex/db``, expected to be blocked but observed to be open. All tables of a report share one budget, so those
+of failed results are drawn first.
+"""
 
 from __future__ import annotations
 
@@ -95,6 +100,7 @@ class Drawn:
     count: list[tuple[str, Verdict | None, int]] = field(default_factory=list)
     """For a truth table, the number of paths with each outcome."""
     differing: list[list[str]] = field(default_factory=list)
+    """For a truth table, the rows that are not as expected. ``rows`` then has the others."""
     differing_omitted: int = 0
     narrowed: int = 0
     """The number of omitted columns."""
@@ -123,6 +129,8 @@ def drawn(results: Iterable[Result]) -> list[Shown]:
 
 @dataclass
 class _Budget:
+    """What is left for the tables of a report: characters of rows, and cells of grids."""
+
     text: int
     cells: int
 
@@ -157,9 +165,11 @@ def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
 
 
 def _take(rows: Rows, columns: Sequence[str], budget: _Budget) -> list[list[str]]:
+    """Formats the first rows, as far as the budget allows, and subtracts their size from it."""
     cells: list[list[str]] = []
     for row in rows[:ROWS_SHOWN]:
         texts = [_text(row.get(column, "")) for column in columns]
+        # The constants estimate the markup around a row and around each cell.
         budget.text -= 40 + sum(len(text) + 12 for text in texts)
         if budget.text < 0:
             break
@@ -193,6 +203,7 @@ def _verdict(row: Mapping[str, Any]) -> Verdict | None:
 
 
 def _count(rows: Rows) -> list[tuple[str, Verdict | None, int]]:
+    """Returns the label, the verdict and the number of rows for each outcome that occurs."""
     count = Counter(_verdict(row) for row in rows)
     labels: list[tuple[str, Verdict | None]] = [
         ("different", Verdict.FAILED),
@@ -230,8 +241,10 @@ def _grid(rows: Rows, budget: _Budget) -> Grid | None:
 
 
 def _chosen(paths: Mapping[tuple[Place, Place], Rows], side: int) -> tuple[list[Place], int]:
-    """Returns the sources or targets to draw, by group and name, and the number omitted. Groups keep the table's
-    order."""
+    """Returns the sources (``side`` 0) or targets (1) to draw, by group and name, and the number omitted.
+
+    Those with the most mismatches are kept. Groups keep the table's order.
+    """
     broken: Counter[Place] = Counter()
     for pair, rows in paths.items():
         broken[pair[side]] += sum(map(_differs, rows))
@@ -239,9 +252,8 @@ def _chosen(paths: Mapping[tuple[Place, Place], Rows], side: int) -> tuple[list[
     kept = sorted(broken, key=lambda endpoint: -broken[endpoint])[:GRID_SIDE]
     groups = list(dict.fromkeys(endpoint.group for endpoint in broken))
     groups.sort(key=lambda group: not group)  # the unnamed group comes last
-    return sorted(kept, key=lambda endpoint: (groups.index(endpoint.group), endpoint.name)), len(
-        broken
-    ) - len(kept)
+    kept.sort(key=lambda endpoint: (groups.index(endpoint.group), endpoint.name))
+    return kept, len(broken) - len(kept)
 
 
 def _place(row: Mapping[str, Any], side: str) -> Place:
@@ -256,6 +268,7 @@ def _place(row: Mapping[str, Any], side: str) -> Place:
 
 
 def _square(rows: Rows) -> Square:
+    """Returns the cell for all paths from one source to one target. The worst outcome among them decides."""
     if not rows:
         return Square(None)
 
@@ -277,5 +290,6 @@ def _square(rows: Rows) -> Square:
 
 
 def _common_value(rows: Rows, key: str) -> str:
+    """Returns the value that all rows have in a column, or ``mixed``."""
     values = list(dict.fromkeys(str(row.get(key, "")) for row in rows))
     return values[0] if len(values) == 1 else "mixed"

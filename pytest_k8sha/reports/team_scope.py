@@ -1,4 +1,9 @@
-"""Reduces the result of a check to the subjects of some teams or namespaces, and derives its verdict for them."""
+"""Reduces the result of a check to the subjects of some teams or namespaces, and derives its verdict for them.
+
+A team's report keeps its own subjects and those of the cluster itself. Those of other teams are dropped, and their
+names are masked in the texts that remain. If a check failed only for another team, it passes for this one only if
+it reached its end and one of this team's subjects is known to have passed.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,13 @@ HIDDEN = "[not shown]"
 
 _WORD = re.compile(NAME)
 _REFERENCE = re.compile(
+    # shop/web, but not a longer path or an image reference
     rf"(?<![\w./-])(?!default/kubernetes\b)(?P<namespace>{NAME})/[a-z0-9](?:[\w.-]*\w)?(?![\w./@-]*[\w/@]|:[a-z])"
+    # system:serviceaccount:shop:web
     rf'|(?<!User ")\bsystem:serviceaccounts?:(?P<account>{NAME})(?::{NAME})?'
+    # namespace "shop", or tenants acme, globex
     rf'|\b(?:[Nn]amespaces?|tenants?) "?(?P<names>{NAME}(?:, {NAME})*)'
+    # the group member-of-acme
     rf"|\bmember-of-(?P<group>{NAME})"
 )
 """A name in a position where it must be a namespace or a tenant. A namespace can also be an ordinary word."""
@@ -42,6 +51,7 @@ class Relation(Enum):
     """It belongs to the cluster itself, so it affects every team."""
     OTHER = auto()
     UNKNOWN = auto()
+    """The record does not say who owns its namespace."""
 
 
 class _Conclusion(NamedTuple):
@@ -60,6 +70,7 @@ class Scope:
 
     @cached_property
     def own_namespaces(self) -> frozenset[str]:
+        """The namespaces that the selection includes."""
         names = self.selection.namespaces or self.owners.teams
         return frozenset(
             name for name in names if self.selection.includes(name, self.owners.team_of(name))
@@ -86,6 +97,7 @@ class Scope:
         )
 
     def _is_shared(self, namespace: str) -> bool:
+        """Whether a namespace belongs to the cluster itself: it is a system, platform or temporary one."""
         from pytest_k8sha.rules.workloads.namespaces import is_system
 
         return (
@@ -95,6 +107,7 @@ class Scope:
         )
 
     def relation(self, finding: Finding, suite: str) -> Relation:
+        """Returns whose subject a finding is about."""
         namespace, team = self.owners.locate(finding, suite)
         if self.selection.includes(namespace, team):
             return Relation.OWN
@@ -127,6 +140,7 @@ class Scope:
         )
 
     def _relation_to(self, names: set[str]) -> Relation:
+        """Returns whose names these are. One name of the selection outweighs those of other teams."""
         if not names.isdisjoint(self.own_names):
             return Relation.OWN
         if names.isdisjoint(self.other_names):
@@ -392,6 +406,7 @@ class Scope:
         return tables
 
     def _own_objects(self, text: str) -> list[str]:
+        """Returns the names of the objects in selected namespaces that a text mentions as ``NAMESPACE/NAME``."""
         matches = _REFERENCE.finditer(text)
         return [
             match[0].partition("/")[2]
@@ -426,6 +441,9 @@ def _is_cluster_wide(finding: Finding) -> bool:
 
 
 def _names_in_text(finding: Finding, suite: str) -> set[str]:
+    """Returns the namespaces and tenants that a finding mentions. In the tenancy suite, any word of its subject
+    counts.
+    """
     names = references(f"{finding.subject}\n{finding.seen}")
     if suite != "tenancy":
         return names

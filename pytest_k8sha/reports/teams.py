@@ -86,6 +86,7 @@ def _recorded_owners(model: ReportModel) -> dict[str, Owners]:
 
 
 def _owners(model: ReportModel) -> dict[str, Owners]:
+    """Returns the owners by cluster. A filtered report keeps them apart, because its facts omit other teams."""
     return model.owners or _recorded_owners(model)
 
 

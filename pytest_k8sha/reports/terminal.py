@@ -38,8 +38,11 @@ DEFAULT_RUN = Path("k8sha-out")
 ENTRIES = 10
 """The most entries of the to-do list that are shown."""
 CLUSTERS = 3
+"""The most lines of totals by cluster."""
 ADD_ONS = 8
+"""The most add-ons that the footer names."""
 OUTAGES = 20
+"""The most measured outages that are listed."""
 COMMAND_ROWS = 3
 """A fix whose commands take more rows is not printed."""
 
@@ -69,6 +72,7 @@ def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
         arguments = [f"--record={path}" for path in paths]
 
     text = commands.join([*arguments, *options])
+    # A placeholder keeps the suggested commands short, and safe to print.
     if len(text) > 100 or not can_be_printed(text):
         text = "--record=RUN"
     return f" {text}".rstrip()
@@ -107,7 +111,8 @@ class Overview:
             Part([(_ESSENTIAL - 1, [cut(line, 2)]), (_EXPLANATIONS, [cut(line, 4)])])
             for line in self.closing
         ]
-        is_whatif = answer.is_whole_run(self.model)  # its list has the inconclusive findings
+        # The answer of a what-if run already lists the inconclusive findings.
+        is_whatif = answer.is_whole_run(self.model)
         caveats = self.caveats(inconclusive_rows=1 if is_whatif else 3)
         rest = [
             *self._outages(),
@@ -123,17 +128,19 @@ class Overview:
 
         items = todo_list(problems(self.model))
         shown = [item for item in items if not item.add_on][:ENTRIES]
-        while True:  # the footer counts the entries that do not fit
+        # The footer counts the entries that are not shown, so drop the last entry until all of them fit.
+        while True:
             entries = self._entries(shown)
-            lines = fit(
-                [*self._outcome(items), *entries, *self._footer(items, shown), *gap, *rest], limit
-            )
-            if len(shown) <= 1 or any(line.startswith(f"{len(shown):>2}. ") for line in lines):
+            parts = [*self._outcome(items), *entries, *self._footer(items, shown), *gap, *rest]
+            lines = fit(parts, limit)
+
+            last_number = f"{len(shown):>2}. "
+            if len(shown) <= 1 or any(line.startswith(last_number) for line in lines):
                 return lines
             shown.pop()
 
     def details(self) -> list[str]:
-        """Returns the same in full, for ``--details``."""
+        """Returns what `lines` shows, without a limit on the rows, for ``--details``."""
         model = self.model
         outcome = [f"{headline(model).text}."]
         outcome += [f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in model.clusters]
@@ -141,12 +148,12 @@ class Overview:
         if notice:
             outcome.append(notice)
 
-        everything = len(model.results) + 1_000_000
+        no_limit = len(model.results) + 1_000_000
         last = []
         if self.earlier:
-            last += summary.changes(model, self.earlier, everything)
+            last += summary.changes(model, self.earlier, no_limit)
         if self.exceptions:
-            last += summary.accepted(self.exceptions, everything)
+            last += summary.accepted(self.exceptions, no_limit)
         last += self._leftovers()
         last += self.closing
 
@@ -161,6 +168,7 @@ class Overview:
         return lines
 
     def _outages(self) -> Iterator[Part]:
+        """Yields the measured outages in two lengths: the longest outage, and up to `OUTAGES` of them."""
         lines = outages(self.model)
         if not lines:
             yield Part([])
@@ -176,6 +184,7 @@ class Overview:
         yield Part(versions)
 
     def _answers(self) -> Iterator[Part]:
+        """Yields the answers of a what-if run, which take the place of the to-do list."""
         yield from answer_text.parts(self.model, _TOP_FIXES, self.arguments)
         yield Part([(_EXPLANATIONS, [""])])
         if self.model.open_failures:
@@ -215,6 +224,7 @@ class Overview:
         return lines
 
     def _entries(self, items: Sequence[TodoItem]) -> list[Part]:
+        """Returns the numbered entries. A heading is printed only above the first entry that has it."""
         parts: list[Part] = []
         for number, item in enumerate(items, 1):
             starts_group = number == 1 or items[number - 2].heading != item.heading
@@ -310,6 +320,7 @@ class Overview:
         return [*description, *shown_commands]
 
     def _remedy(self, item: TodoItem, fix_command: str) -> list[str]:
+        """Returns the remedy of an entry as text, with the command that prints its patch or explains it."""
         first = item.problems[0]
         if item.remedy:
             text = f"fix: {item.remedy}"
@@ -370,7 +381,7 @@ class Overview:
         if stopped:
             yield _status(f"losses and drains were not rehearsed: {stopped[0].reason}", 3)
 
-        rights = missing_rights.lines(self.model)[1:]
+        rights = missing_rights.lines(self.model)[1:]  # without the heading
         if rights:
             rest = f"and {len(rights) - 1} more; " if len(rights) > 1 else ""
             suffix = f" ({rest}`k8sha rbac` prints the role)"
@@ -386,7 +397,10 @@ class Overview:
             yield _status(f"inconclusive: {subject}: {missing_rights.open_question(first)}", limit)
 
     def _not_evaluated(self) -> Iterator[Part]:
-        for number, (reason, results) in enumerate(summary.by_reason(self._expected())[:5]):
+        """Yields the first five reasons why an expected verdict is missing. Only the first always gets a row."""
+        for number, (reason, results) in enumerate(
+            summary.by_reason(self._unexpectedly_not_evaluated())[:5]
+        ):
             names = list(dict.fromkeys(result.name for result in results))
             text = f"not evaluated: {listed(names, 2)}: {reason}"
             if number == 0:
@@ -409,7 +423,7 @@ class Overview:
             subject, reason = next(iter(reasons.items()))
             yield _status(f"not rehearsed: {subject}{_and_more(len(reasons) - 1)}: {reason}")
 
-    def _expected(self) -> list[Result]:
+    def _unexpectedly_not_evaluated(self) -> list[Result]:
         """Returns the results that were not evaluated although the user expects a verdict: all if nothing was
         evaluated, else the tests that were selected by id, and the user's ordinary tests."""
         results = self.model.with_verdict(Verdict.NOT_EVALUATED)
@@ -569,4 +583,5 @@ def _status(text: str, limit: int = 2, *, suffix: str = "") -> Part:
 
 
 def _test_name(nodeid: str) -> str:
+    """Returns ``test_x`` for ``test_a.py::test_x[east]``. Empty if the text names no test."""
     return nodeid.partition("::")[2].partition("[")[0]

@@ -148,4 +148,5 @@ def _key(result: Result) -> tuple[str, str, str]:
 
 
 def _counts(*items: tuple[int, str] | tuple[int, str, str]) -> list[str]:
+    """Formats each count that is not zero, with its singular and its optional plural."""
     return [plural(*item) for item in items if item[0]]

@@ -27,7 +27,10 @@ _Numbered = Annotated[tuple[Count, ...], Else(())]
 
 @dataclass(frozen=True)
 class Fault:
-    """When it was injected, from ``start`` to ``end``, and removed; seconds, None where that was not marked."""
+    """A fault that was marked on a probe's timeline.
+
+    When it was injected, from ``start`` to ``end``, and removed; seconds, None where that was not marked.
+    """
 
     name: Text
     start: Finite
@@ -37,8 +40,11 @@ class Fault:
 
 @dataclass(frozen=True)
 class Window:
-    """A time without a success; each end lies between two moments, None where nothing bounds it. It lasted from ``lo``
-    to ``hi`` seconds."""
+    """An outage: a time in which no request succeeded.
+
+    Its ``start`` and its ``end`` each lie between two moments, None where nothing bounds them. It lasted from
+    ``lo`` to ``hi`` seconds.
+    """
 
     start: Pair
     end: Pair
@@ -46,6 +52,7 @@ class Window:
     hi: Number
     failures: Count
     said: Text
+    """A description of its failed requests."""
 
     @property
     def lasted(self) -> Pair:
@@ -96,8 +103,11 @@ class Timeline:
     figures: Annotated[dict[Text, Pair], Else({})]
     objective: Annotated[tuple[Annotated[Clause, Else()], ...], Else(())]
     step: Size
+    """The seconds per column. The next four fields have one value for each column."""
     half: _Numbers
+    """The median latency, in milliseconds."""
     most: _Numbers
+    """The highest latency, in milliseconds."""
     failed: _Numbered
     missed: _Numbered
     file: Text
@@ -123,6 +133,7 @@ class Timeline:
 
     @property
     def by_begin(self) -> list[Window]:
+        """The outages in the order in which they began."""
         return sorted(self.windows, key=lambda w: (w.start[1] or 0.0, w.end[0] or 0.0))
 
 
@@ -153,8 +164,8 @@ def interval(value: Pair, unit: str) -> str:
         return "unbounded"
 
     factor = 100.0 if unit == "%" else 1.0
-    ends = ["…" if end is None else _short(end * factor) for end in value]
-    text = ends[0] if ends[0] == ends[1] and ends[0] != "…" else f"[{ends[0]}, {ends[1]}]"
+    lo, hi = ("…" if end is None else _short(end * factor) for end in value)
+    text = lo if lo == hi and lo != "…" else f"[{lo}, {hi}]"
     return f"{text} {unit}".rstrip()
 
 

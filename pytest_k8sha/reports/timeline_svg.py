@@ -18,6 +18,8 @@ LEAST = 2.0
 """The minimum width of a box, so that a short outage is visible on a long timeline."""
 LATENCY = 64.0
 """The height of the latency row."""
+_CHARACTER_WIDTH = 7.0
+"""The estimated width of one character of a label."""
 
 
 @dataclass
@@ -68,11 +70,14 @@ def draw(line: Timeline) -> Picture:
 
 
 class _Drawing:
+    """Builds a picture row by row. Each row is drawn at ``_y``, and then moves it down by its own height."""
+
     def __init__(self, line: Timeline) -> None:
         self._line = line
         marks = [m for f in line.faults for m in (f.start, f.end, f.undone) if m is not None]
         self._until = max(line.seconds, *marks, 1e-3)
-        self._made = Picture()
+        """The last second on the time axis."""
+        self._picture = Picture()
         self._y = 4.0
 
     def picture(self) -> Picture:
@@ -83,11 +88,12 @@ class _Drawing:
             self._latencies()
 
         self._axis()
-        self._made.height = round(self._y, 1)
-        self._made.words = self._words()
-        return self._made
+        self._picture.height = round(self._y, 1)
+        self._picture.words = self._description()
+        return self._picture
 
     def _x(self, moment: float | None, otherwise: float = 0.0) -> float:
+        """Returns the position of a moment on the time axis. ``otherwise`` stands for a moment that is unknown."""
         value = otherwise if moment is None else moment
         share = min(1.0, max(0.0, value / self._until))
         return round(LEFT + share * (WIDTH - LEFT - RIGHT), 2)
@@ -101,29 +107,31 @@ class _Drawing:
         kind: str,
         title: str = "",
     ) -> None:
+        """Adds a box between two moments. An unknown one extends the box to that edge of the chart."""
         x = self._x(begin, 0.0)
         to = self._x(end, self._until)
-        self._made.boxes.append(Box(x, y, round(max(to - x, LEAST), 2), height, kind, title))
+        self._picture.boxes.append(Box(x, y, round(max(to - x, LEAST), 2), height, kind, title))
 
-    def _name(self, text: str, y: float) -> None:
-        self._made.labels.append(Label(LEFT - 10, y, text, "end", "tl-name"))
+    def _row_label(self, text: str, y: float) -> None:
+        self._picture.labels.append(Label(LEFT - 10, y, text, "end", "tl-name"))
 
     def _faults(self) -> None:
+        """Draws a labelled bar for each fault. Faults whose labels would overlap go on separate levels, up to six."""
         reached: list[float] = []  # where the label of each level ends
         for fault in self._line.faults:
             x = self._x(fault.start)
             text = fault.name if len(fault.name) <= 60 else f"{fault.name[:59]}…"
-            width = 7.0 * len(text)
-            left = x + width > WIDTH  # it would not fit to the right of its beginning
-            begin = max(LEFT, x - width) if left else x
+            width = _CHARACTER_WIDTH * len(text)
+            label_on_left = x + width > WIDTH  # it would not fit to the right of its beginning
+            begin = max(LEFT, x - width) if label_on_left else x
             level = next((n for n, end in enumerate(reached) if end < begin), len(reached))
             if level > 5:
                 continue  # the table beneath has all of them
 
-            reached[level : level + 1] = [begin + width + 8]
+            reached[level : level + 1] = [begin + width + 8]  # appends if the level is new
             y = self._y + level * 30
-            label_x, anchor = (max(x, LEFT + width), "end") if left else (x, "start")
-            self._made.labels.append(Label(label_x, y + 11, text, anchor))
+            label_x, anchor = (max(x, LEFT + width), "end") if label_on_left else (x, "start")
+            self._picture.labels.append(Label(label_x, y + 11, text, anchor))
             if fault.undone is not None:
                 self._box(
                     fault.start,
@@ -144,25 +152,31 @@ class _Drawing:
             )
 
         if reached:
-            self._name("fault", self._y + 24)
+            self._row_label("fault", self._y + 24)
             self._y += len(reached) * 30 + 4
 
     def _service(self) -> None:
-        self._name("service", self._y + 19)
+        """Draws each outage twice: the span in which the service may have been down, and in which it certainly was."""
+        self._row_label("service", self._y + 19)
         self._box(0.0, self._line.seconds, self._y, 28, "tl-up")
         for window in self._line.windows:
             lasted = f"down for {interval(window.lasted, 's')}, {window.said}"
-            self._box(window.start[0], window.end[1], self._y, 28, "tl-maybe", lasted)
+            earliest_start, latest_start = window.start
+            earliest_end, latest_end = window.end
+            self._box(earliest_start, latest_end, self._y, 28, "tl-maybe", lasted)
+
             if (
-                window.start[1] is not None
-                and window.end[0] is not None
-                and window.end[0] > window.start[1]
+                latest_start is not None
+                and earliest_end is not None
+                and earliest_end > latest_start
             ):
-                self._box(window.start[1], window.end[0], self._y, 28, "tl-down", lasted)
+                self._box(latest_start, earliest_end, self._y, 28, "tl-down", lasted)
 
         self._y += 34
 
     def _objective(self) -> None:
+        """Draws each time limit of the objective as a bar from the first fault, or else from the first outage."""
+        # Percentiles such as p99 are limits on latency, and are drawn in that row.
         timed = [
             d
             for d in self._line.objective
@@ -177,7 +191,7 @@ class _Drawing:
         for clause in timed[:6]:
             assert clause.limit is not None  # noqa: S101 - filtered above
             end = begin + clause.limit
-            self._name("objective", self._y + 10)
+            self._row_label("objective", self._y + 10)
             self._box(
                 begin,
                 min(end, self._until),
@@ -187,7 +201,7 @@ class _Drawing:
                 f"objective: {clause.text}",
             )
             if end < self._until:
-                self._made.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
+                self._picture.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
 
             text = (
                 clause.text
@@ -195,16 +209,17 @@ class _Drawing:
                 else f"{clause.text}, beyond the end of this chart"
             )
             x = self._x(min(end, self._until))
-            width = 7.0 * len(text)
+            width = _CHARACTER_WIDTH * len(text)
             if x + 8 + width <= WIDTH:
-                self._made.labels.append(Label(x + 8, self._y + 10, text))
+                self._picture.labels.append(Label(x + 8, self._y + 10, text))
                 self._y += 18
             else:
                 self._y += 14
-                self._made.labels.append(Label(WIDTH - RIGHT, self._y + 8, text, "end"))
+                self._picture.labels.append(Label(WIDTH - RIGHT, self._y + 8, text, "end"))
                 self._y += 16
 
     def _latencies(self) -> None:
+        """Draws the highest latency of each interval as a bar, the median as a line, and failed requests below them."""
         line = self._line
         measured = [v for v in line.most if v is not None]
         top = max([*measured, 1e-3])
@@ -217,15 +232,15 @@ class _Drawing:
         near = [(text, limit) for text, limit in limits if limit * 1000 <= 4 * top]
         top = max([top, *(limit * 1000 for _, limit in near)])
         base = self._y + LATENCY
-        self._name("latency", self._y + LATENCY / 2 + 4)
-        self._made.labels.append(
+        self._row_label("latency", self._y + LATENCY / 2 + 4)
+        self._picture.labels.append(
             Label(LEFT - 10, self._y + 10, milliseconds(top), "end", "tl-small")
         )
-        self._made.labels.append(Label(LEFT - 10, base, "0", "end", "tl-small"))
-        self._made.boxes.append(Box(LEFT, base, WIDTH - LEFT - RIGHT, 0.8, "tl-rule"))
+        self._picture.labels.append(Label(LEFT - 10, base, "0", "end", "tl-small"))
+        self._picture.boxes.append(Box(LEFT, base, WIDTH - LEFT - RIGHT, 0.8, "tl-rule"))
         bars = []
         middle = []
-        pen = "M"
+        pen = "M"  # in SVG path data, M starts a new line and L continues it
         edges = [self._x(n * line.step) for n in range(len(line.most) + 1)]
         for n, most in enumerate(line.most):
             x = edges[n]
@@ -240,11 +255,11 @@ class _Drawing:
             middle.append(f"{pen}{x:g} {base - LATENCY * min(1.0, median / top):.1f}H{to:g}")
             pen = "L"
 
-        self._made.paths.append(Path("".join(bars), "tl-most"))
-        self._made.paths.append(Path("".join(middle), "tl-half"))
+        self._picture.paths.append(Path("".join(bars), "tl-most"))
+        self._picture.paths.append(Path("".join(middle), "tl-half"))
         for text, limit in near:
             y = round(base - LATENCY * limit * 1000 / top, 1)
-            self._made.boxes.append(
+            self._picture.boxes.append(
                 Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {text}")
             )
 
@@ -259,19 +274,21 @@ class _Drawing:
         self._y = base + 10
 
     def _axis(self) -> None:
+        """Draws the time axis, with at most eight intervals of a round length."""
         step = _nice(self._until / 8)
         for n in range(int(self._until / step + 1e-9) + 1):
             x = self._x(n * step)
-            self._made.boxes.append(Box(x, self._y, 0.8, 5, "tl-rule"))
+            self._picture.boxes.append(Box(x, self._y, 0.8, 5, "tl-rule"))
             anchor = "end" if x > WIDTH - 40 else "middle"
             if n == 0:
                 anchor = "start"
             text = f"{n * step:g} s" if n == 0 or step < 60 else f"{n * step / 60:g} min"
-            self._made.labels.append(Label(x, self._y + 17, text, anchor, "tl-small"))
+            self._picture.labels.append(Label(x, self._y + 17, text, anchor, "tl-small"))
 
         self._y += 22
 
-    def _words(self) -> str:
+    def _description(self) -> str:
+        """Describes the drawing for screen readers."""
         line = self._line
         parts = [f"{line.seconds:.1f} seconds of {line.target or 'a probe'}"]
         parts += [f"fault {f.name} at {f.start:.2f} s" for f in line.faults[:5]]
@@ -289,6 +306,7 @@ def milliseconds(value: float) -> str:
 
 
 def _moment(pair: Pair) -> str:
+    """Formats the two bounds of a moment, such as ``1.20 or 1.30``. Equal bounds are shown once."""
     return (
         " or ".join(f"{end:.2f}" for end in dict.fromkeys(pair) if end is not None)
         or "an unknown moment"

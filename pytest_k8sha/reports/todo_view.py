@@ -94,7 +94,10 @@ class Entry:
 
 @dataclass
 class TodoView:
-    """``open`` are the problems that are not accepted. ``omitted`` counts those that the page has no room for."""
+    """The to-do list of the page.
+
+    ``open`` are the problems that are not accepted. ``omitted`` counts those that the page has no room for.
+    """
 
     items: list[TodoItem]
     open: list[Problem]
@@ -120,9 +123,11 @@ class _Texts:
         self.size = 0
 
     def add(self, *texts: str) -> list[int]:
+        """Stores texts, and returns their positions in the document's list of texts."""
         for text in texts:
             if text not in self.positions:
                 self.positions[text] = len(self.positions)
+                # Each "<" is written as an escape sequence of six characters.
                 self.size += len(json.dumps(text)) + 5 * text.count("<")
 
         self.size += 4 * len(texts)
@@ -236,6 +241,7 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
 
 
 def _patch_parts(problem: Problem, target: Target, patches: dict[str, str]) -> Iterator[Part]:
+    """Yields the patch of a problem: its summary, its rehearsal, its warnings, its commands and its YAML."""
     fix = problem.fix
     if not fix:
         return
@@ -269,6 +275,7 @@ def _yaml_part(change: Change, patches: dict[str, str]) -> Part:
 
 
 def _finding_parts(problem: Problem) -> Iterator[Part]:
+    """Yields the first findings of a problem, and counts the others."""
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen
         note = f"Accepted {cut(finding.accepted)}" if finding.accepted else ""

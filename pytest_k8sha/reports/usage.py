@@ -68,6 +68,7 @@ def usages(results: Iterable[Result]) -> list[Usage]:
 
 
 def _bars(rows: Iterable[Mapping[str, Any]]) -> list[Bar]:
+    """Returns a bar for each row of the table of quotas, the fullest first."""
     bars = []
     for row in rows:
         percent = _number(row.get("percent"))
@@ -87,11 +88,11 @@ def _bars(rows: Iterable[Mapping[str, Any]]) -> list[Bar]:
 
 
 def _accounts(rows: Iterable[Mapping[str, Any]]) -> list[Account]:
+    """Adds up the rows of the table of costs by tenant, the most expensive first."""
     by_tenant: dict[str, Account] = {}
     for row in rows:
-        account = by_tenant.setdefault(
-            str(row.get("tenant", "")), Account(str(row.get("tenant", "")))
-        )
+        tenant = str(row.get("tenant", ""))
+        account = by_tenant.setdefault(tenant, Account(tenant))
         cost = _number(row.get("cost"))
         account.total = round(account.total + cost, 2)
         account.currency = str(row.get("currency", ""))

@@ -15,18 +15,24 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Edge
 
 WIDTH = 164
+"""The width of a box, in SVG units."""
 HEIGHT = 38
 _COLUMN = 214
+"""The distance from one column of boxes to the next."""
 _GAP = 12
 MAX_CALLS = 80
 """A map with more than half as many calls is drawn by namespace. A namespace with more is only listed."""
 
 Call = tuple[str, str]
+"""A caller and its target."""
 
 
 @dataclass
 class Drawing:
-    """``boxes`` has the top left corner of each node, and ``paths`` the SVG path of each call."""
+    """The layout of one group of calls.
+
+    ``boxes`` has the top left corner of each node, and ``paths`` the SVG path of each call.
+    """
 
     title: str
     calls: dict[Call, list[Edge]]
@@ -71,7 +77,7 @@ def _columns(calls: list[Call]) -> dict[str, int]:
 
     def column(node: str) -> int:
         if node not in columns:
-            columns[node] = -1
+            columns[node] = -1  # ends the recursion if a cycle leads back here
             columns[node] = 1 + max(map(column, callers.get(node, ())), default=-1)
         return columns[node]
 
@@ -149,7 +155,7 @@ def _path(route: list[_Slot], middles: dict[_Slot, int], *, is_backward: bool) -
     points = []
     for slot in route:
         points += [(slot.left, middles[slot]), (slot.left + WIDTH, middles[slot])]
-    points = points[1:-1]
+    points = points[1:-1]  # without the far edges of the first and the last box
     if is_backward:  # a little lower, so that it does not hide the call in the other direction
         points = [(x, y + 9) for x, y in reversed(points)]
 

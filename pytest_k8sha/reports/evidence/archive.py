@@ -31,6 +31,7 @@ class Damaged(UsageError):
 
 
 def digests(files: Mapping[str, bytes]) -> dict[str, str]:
+    """Returns the SHA-256 of each file, sorted by name."""
     return {name: sha256(content).hexdigest() for name, content in sorted(files.items())}
 
 
@@ -44,6 +45,7 @@ def safe_name(name: str) -> bool:
 
 
 def is_pack(path: Path) -> bool:
+    """Whether a path looks like a pack, or its unpacked folder, rather than a record."""
     if path.is_dir():
         return any((path / name).exists() for name in (SUMS, SIGNATURE, ENVELOPE))
     return path.name.lower().endswith((".tar.gz", ".tgz", ".tar"))
@@ -65,7 +67,8 @@ def write(files: Mapping[str, bytes], path: Path) -> None:
         ):
             for name, content in sorted(files.items()):
                 member = tarfile.TarInfo(f"{folder}/{name}")
-                member.size, member.mtime = len(content), int(clock.epoch())
+                member.size = len(content)
+                member.mtime = int(clock.epoch())
                 tar.addfile(member, io.BytesIO(content))
     except OSError as error:
         raise EnvironmentFailure(
@@ -100,8 +103,10 @@ def _read_folder(folder: Path) -> dict[str, bytes]:
 
 
 def _read_tar(path: Path) -> dict[str, bytes]:
+    """Reads an archive into memory. Raises `Damaged` for a link, a duplicate, or a file outside its one folder."""
     files: dict[str, bytes] = {}
     folders = set()
+    # ignore_zeros also reads entries after the archive's end marker, so that none can hide there.
     with (
         path.open("rb") as raw,
         (pack := Archive(raw, path, MAX_BYTES)).tar(ignore_zeros=True) as tar,

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel, Result
 
 _UNMAPPED = "k8sha:unmapped"
+"""Stands in for the control of a check that declares none."""
 _Json = dict[str, Any]
 VERSION = "1.2.1"
 NAMESPACE = "https://k8sha.dev/ns/oscal"
@@ -70,6 +71,7 @@ def documents(
 def control_id(control: str) -> str:
     """Converts ``NIST-800-53r5:CP-4(1)`` to ``cp-4.1``, as in NIST's catalog, and ``SOC2:A1.3`` to ``soc2_a1.3``."""
     token = control.removeprefix("NIST-800-53r5:").lower().replace("(", ".").replace(")", "")
+    # An OSCAL token cannot start with a digit, a dot or a hyphen.
     return re.sub(r"[^a-z0-9.-]|^(?=[0-9.-])", "_", token)
 
 
@@ -313,6 +315,7 @@ class _Assessment:
         }
 
     def _log(self) -> Iterator[_Json]:
+        """Yields an entry of the assessment log for each step of the drill that started."""
         if self.drill:
             for step in self.drill.steps.values():
                 if step.started:
@@ -326,6 +329,7 @@ class _Assessment:
                     }
 
     def _risks(self) -> Iterator[_Json]:
+        """Yields an open risk for each finding of the drill."""
         for number, finding in enumerate(self.drill.end.findings if self.drill else ()):
             yield {
                 "uuid": self._uuid("risk", number),
@@ -353,6 +357,7 @@ def _objective(name: str, item: _Assessed) -> _Json:
 
 
 def _terms(drill: DrillResult) -> _Json:
+    """Returns the terms and conditions of the plan: what the drill covers, and what it excludes."""
     terms = {
         "assessment-inclusions": drill.plan.scope,
         "assessment-exclusions": drill.plan.exclusions,
@@ -374,6 +379,7 @@ def _markup(text: str) -> str:
 
 
 def _props(values: Mapping[str, object]) -> list[_Json]:
+    """Converts values to OSCAL properties of one line each. Omits those that are None or empty."""
     texts = {
         name: " ".join(str(value).split()) for name, value in values.items() if value is not None
     }
@@ -442,20 +448,19 @@ def _broken_links(index: dict[str, list[Any]], digests: Mapping[str, str]) -> It
 
 
 def _contradictions(index: dict[str, list[Any]]) -> Iterator[str]:
+    """Yields the findings without an observation, and the observations whose findings disagree with their verdict."""
     states: dict[str, set[str]] = {}
     for finding in index.get("findings", []):
         if not finding.get("related-observations"):
             yield f"{RESULTS}: finding {finding['uuid']} has no observation"
         for related in finding.get("related-observations", []):
-            states.setdefault(related["observation-uuid"], set()).add(
-                finding["target"]["status"]["state"]
-            )
+            state = finding["target"]["status"]["state"]
+            states.setdefault(related["observation-uuid"], set()).add(state)
 
     for observation in index.get("observations", []):
         verdicts = [prop["value"] for prop in observation["props"] if prop["name"] == "verdict"]
-        if states.get(observation["uuid"], set()) != {
-            STATES[verdict] for verdict in verdicts if verdict in STATES
-        }:
+        expected = {STATES[verdict] for verdict in verdicts if verdict in STATES}
+        if states.get(observation["uuid"], set()) != expected:
             yield f"{RESULTS}: the findings contradict the verdict of observation {observation['uuid']}"
 
 
@@ -472,4 +477,5 @@ def _index(document: dict[str, Any]) -> dict[str, list[Any]]:
 
 
 def _members(index: dict[str, list[Any]], key: str, member: str) -> set[str]:
+    """Returns one member of all objects under a key, such as the ``id`` of all ``roles``."""
     return {item[member] for item in index.get(key, []) if member in item}

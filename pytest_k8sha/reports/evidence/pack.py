@@ -96,6 +96,7 @@ def make(
 
     mapping = mapping or controls.load()
     inputs = sources.collect(source, withhold=withhold)
+    # The mapping of controls can name a person and a host too.
     if inputs.pseudonyms:
         owner = mapping.confirmed_by and "A compliance owner"
         origin = inputs.pseudonyms.text(mapping.origin)
@@ -135,6 +136,7 @@ def make(
         "packedAt": clock.wall().isoformat(timespec="seconds"),
         "packedWith": f"pytest-k8sha {__version__}",
     }
+    # Each of the next files covers those before it, so their order matters.
     files[archive.ENVELOPE] = key.attest(archive.digests(files), predicate)
     files[archive.SUMS] = "".join(
         f"{digest}  {name}\n" for name, digest in archive.digests(files).items()
@@ -148,6 +150,7 @@ def make(
 
 
 def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
+    """Returns the verdict and the summary of a run or drill, for the predicate of the Statement."""
     if drill is None:
         headline = labels.headline(model)
         summary = f"{headline.text}. {copies.notice(model)}".strip()

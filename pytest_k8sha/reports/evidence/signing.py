@@ -52,6 +52,7 @@ class PublicKey:
 
     @classmethod
     def from_pem(cls, pem: bytes, name: str) -> PublicKey:
+        """Parses a key. Raises `UsageError`, which calls the file ``name``."""
         try:
             return cls(serialization.load_pem_public_key(pem))
         except (ValueError, UnsupportedAlgorithm):
@@ -64,6 +65,7 @@ class PublicKey:
         return cls.from_pem(_read(path, _PUBLIC_PART), str(path))
 
     def verifies(self, signature: bytes, content: bytes) -> bool:
+        """Whether this key made a detached signature of the content."""
         try:
             self.key.verify_signature(Signature(self.fingerprint, signature.hex()), content)
         except exceptions.UnverifiedSignatureError:
@@ -115,6 +117,7 @@ class SigningKey:
         self._signer = CryptoSigner(key, self.public.key)
 
     def sign(self, content: bytes) -> bytes:
+        """Returns a detached signature of the content."""
         return bytes.fromhex(self._signer.sign(content).signature)
 
     def attest(self, digests: Mapping[str, str], predicate: dict[str, Any]) -> bytes:

@@ -48,7 +48,8 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     paths = hash_chain.files(source)
     sources = Sources()
     for path in paths:
-        _check(path)
+        _require_usable(path)
+        # A record that was given under another name is packed under the usual one.
         usual = path.match("record*.jsonl") and archive.safe_name(path.name)
         sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(
             path, limits.EVIDENCE_SIZE
@@ -75,6 +76,7 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
         records, withhold, (content.decode() for content in sources.attachments.values())
     )
     copy = Sources(pseudonyms=pseudonyms)
+    # An original digest could confirm a guessed name. It is replaced by that of the copy, or else withheld.
     digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
     if drill and drill.plan.digest:
         digests.setdefault(drill.plan.digest, ("withheld", 0))
@@ -102,7 +104,8 @@ def on_disk(records: Mapping[str, bytes]) -> Iterator[list[Path]]:
         yield paths
 
 
-def _check(path: Path) -> None:
+def _require_usable(path: Path) -> None:
+    """Raises `UsageError` for a record that is still written, was changed, or comes from a newer release."""
     verification = hash_chain.verify(path)
     hash_chain.refuse_busy(path)
     for problem in verification.problems:
@@ -118,6 +121,7 @@ def _check(path: Path) -> None:
 
 
 def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
+    """Reads an attachment. Raises `UsageError` if it is outside the folder, cannot be read, or has another digest."""
     path = folder / attachment.path
     remedy = "restore the folder as the drill left it"
     if not archive.safe_name(attachment.path) or not path.resolve().is_relative_to(
@@ -144,6 +148,7 @@ def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
 
 
 def _reason_to_omit(content: bytes) -> str:
+    """Returns why an attachment must stay out of the pack. Empty if it may be included."""
     text = content.decode("utf-8", "replace")
     if "\0" in text or text.encode() != content:
         return "it is not UTF-8 text, and cannot be searched for secrets"

@@ -110,7 +110,7 @@ def _elements(data: bytes, start: int, end: int) -> list[tuple[int, int, int]]:
         tag = data[start]
         length = data[start + 1]
         start += 2
-        if length & 0x80:
+        if length & 0x80:  # the long form: the low bits count the bytes of the length
             size = length & 0x7F
             length = int.from_bytes(data[start : start + size])
             start += size

@@ -1,4 +1,8 @@
-"""Verifies an evidence pack: its signer, each file, the Statement, the chains of its records, and the time stamp."""
+"""Verifies an evidence pack: its signer, each file, the Statement, the chains of its records, and the time stamp.
+
+The Statement is the signed list of the pack's files, with their digests. It also has the last hash and the length
+of each record.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +50,10 @@ class _Statement(BaseModel):
 
 @dataclass
 class PackVerification:
-    """``notes`` and ``predicate`` say what the pack attests; they are empty when there is a problem."""
+    """The result of verifying a pack.
+
+    ``notes`` and ``predicate`` say what the pack attests; they are empty when there is a problem.
+    """
 
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
@@ -135,6 +142,7 @@ def verify(
 
 
 def _parse(document: dict[str, Any]) -> _Statement:
+    """Validates the Statement. Raises `UsageError` for an unknown type, and `Damaged` for a malformed field."""
     if document.get("predicateType") != PREDICATE_TYPE:
         problem = "a newer release or another program created the pack; its Statement has the type"
         remedy = "upgrade pytest-k8sha, or follow VERIFY.txt in the pack"
@@ -152,6 +160,7 @@ def _parse(document: dict[str, Any]) -> _Statement:
 def _file_problems(
     files: dict[str, bytes], statement: _Statement, *, sums_signed: bool
 ) -> Iterator[str]:
+    """Yields the files that were changed, removed or added since the pack was signed."""
     expected = {subject.name: subject.digest.get("sha256") for subject in statement.subject}
     actual = archive.digests(files)
     listed = {
@@ -167,12 +176,11 @@ def _file_problems(
         if actual.get(name) != digest:
             yield f"{name} was changed" if name in actual else f"{name} is missing"
 
-    unlisted = {
-        SUMS,
-        SIGNATURE,
-        ENVELOPE,
-        *([TIMESTAMP] if statement.predicate.timestamped else []),
-    }
+    # These files are made from the Statement, so it cannot list them.
+    unlisted = {SUMS, SIGNATURE, ENVELOPE}
+    if statement.predicate.timestamped:
+        unlisted.add(TIMESTAMP)
+
     yield from (
         f"{name} was added, and is not signed"
         for name in sorted(actual.keys() - expected.keys() - unlisted)
@@ -192,6 +200,9 @@ def _record_problems(files: dict[str, bytes], predicate: _Predicate) -> Iterator
 
 
 def _time(files: dict[str, bytes], predicate: _Predicate, roots: list[Certificate] | None) -> str:
+    """Verifies the time stamp, and returns a note on what it proves. Raises `ValueError` if it is missing or
+    invalid.
+    """
     if TIMESTAMP not in files:
         if predicate.timestamped or roots:
             raise ValueError(f"{TIMESTAMP} is missing")
@@ -206,6 +217,7 @@ def _time(files: dict[str, bytes], predicate: _Predicate, roots: list[Certificat
 def _differences(
     files: dict[str, bytes], predicate: _Predicate, original: Path, texts: tuple[str, ...]
 ) -> list[str]:
+    """Derives the records and attachments from the original folder again, and names those that differ in the pack."""
     derived = sources.collect(original, withhold=None if predicate.withheld is None else texts)
     expected = derived.records | derived.attachments
     hint = (

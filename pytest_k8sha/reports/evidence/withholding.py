@@ -15,6 +15,7 @@ from typing import Any
 from pytest_k8sha.core.safety import hash_chain, record_line
 
 _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", "answered_by"})
+"""Fields whose values name people."""
 _FIXED = frozenset(
     {
         "verdict",
@@ -40,13 +41,17 @@ _FREE_FORM = frozenset({"details", "diagnostics", "tables", "measures", "capabil
 _BEFORE, _AFTER = r"(?:(?<![A-Za-z0-9])|(?<=\\[nt]))", r"(?![A-Za-z0-9])"
 """Word boundaries that also hold inside Chinese text, which has no spaces, and after an escaped line end."""
 _URL_HOST = r"://(?:[^\s/@\"']+@)?([A-Za-z0-9][A-Za-z0-9._-]*[A-Za-z0-9])"
+"""Captures the host of a URL, after any user name: ``example.com`` in ``https://ada@example.com/x``."""
 _MAP_HOST = r"[a-z0-9*-]+(\.[a-z0-9-]+)+"
+"""A host in the dependency map, such as ``db.example.com`` or ``*.example.com``."""
 _EMAIL = r"(?P<email>[A-Za-z0-9][A-Za-z0-9._%+-]{0,63}@(?:[A-Za-z0-9-]+\.)+[A-Za-z]{2,})"
 _ADDRESS = (
     r"(?P<address>(?:\d{1,3}\.){3}\d{1,3}|(?<=ip-)(?:\d{1,3}-){3}\d{1,3}"
     r"|(?:[0-9A-Fa-f]{0,4}:){2,7}(?:(?:\d{1,3}\.){3}\d{1,3}|[0-9A-Fa-f]{0,4}))"
 )
+"""An IPv4 address, one in a node name such as ``ip-10-0-1-5``, or what may be an IPv6 address."""
 _USER = r"(?P<user>(?:(?<=/home/)|(?<=/Users/))[\w.-]+)"
+"""The user name in the path of a home folder."""
 
 
 class Pseudonyms:
@@ -83,6 +88,7 @@ class Pseudonyms:
         self._pattern = re.compile(f"{start}(?:{'|'.join(groups)}){end}", re.IGNORECASE)
 
     def text(self, text: str) -> str:
+        """Returns a text with every name and address replaced by its pseudonym, such as ``[person-1]``."""
         return self._pattern.sub(self._replace, text)
 
     def _replace(self, match: re.Match[str]) -> str:
@@ -111,6 +117,7 @@ class Pseudonyms:
 
         origin: dict[str, Any] = {"length": record.length}
         text = f"Names and addresses are withheld in this copy. The original record has {record.length} lines"
+        # Without a salt, the head could confirm a guess of the withheld names.
         if any("salt" in line["data"] for line in record.lines):
             origin["head"] = record.head
             text += f" and the head {record.head}"
@@ -133,9 +140,11 @@ class Pseudonyms:
     def _value(
         self, value: Any, digests: Mapping[str, tuple[str, int]], *, free: bool = False
     ) -> Any:
+        """Returns a copy of JSON data with pseudonyms. ``free`` means that it lies below one of `_FREE_FORM`."""
         if isinstance(value, str):
             if value in digests:
-                return digests[value][0]
+                new_digest, _ = digests[value]
+                return new_digest
             return self.text(value)
         if isinstance(value, list):
             return [self._value(item, digests, free=free) for item in value]
@@ -151,7 +160,7 @@ class Pseudonyms:
             )
 
         if "size" in value and str(value.get("sha256")) in digests:
-            copy["size"] = digests[value["sha256"]][1]
+            _, copy["size"] = digests[value["sha256"]]
         return copy
 
 

@@ -1,4 +1,9 @@
-"""The format of ``exceptions.yaml``: reads it, and makes the exceptions that `k8sha accept` writes."""
+"""The format of ``exceptions.yaml``: reads it, and makes the exceptions that `k8sha accept` writes.
+
+An exception is of one of two kinds. One with ``problem`` accepts a cause, such as ``single-replica``, for an object
+or a namespace. One with ``check`` accepts a single finding, by its subject and its cause code. Findings and
+exceptions of earlier releases have no code, and are compared by their text.
+"""
 
 from __future__ import annotations
 
@@ -43,8 +48,10 @@ _REQUIRED = [
     ["problem", "namespace"],
     ["problem", "object"],
 ]
+"""The sets of keys of which an exception must have one."""
 _T = TypeVar("_T")
 _Optional = Annotated[_T, Field(exclude_if=operator.not_)]
+"""A field that is omitted from the output while it is empty."""
 
 
 class FindingPattern(Part):
@@ -100,6 +107,7 @@ class Rule(FindingPattern):
 
     @model_validator(mode="after")
     def _one_kind(self) -> Rule:
+        # An empty cluster counts as given, because it stands for a check across clusters.
         keys = {key for key in self.model_fields_set if getattr(self, key) or key == "cluster"}
         is_mixed = keys & _PROBLEM_KEYS and keys & FindingPattern.model_fields.keys()
         if is_mixed or not any(map(keys.issuperset, _REQUIRED)):
@@ -124,6 +132,7 @@ class Rule(FindingPattern):
 
     @property
     def label(self) -> str:
+        """A short name for messages, such as ``single-replica on prod: namespace shop``."""
         where = f" on {self.cluster}" if self.cluster else ""
         return f"{self.check or self.problem}{where}: {self.scope}"
 
@@ -180,15 +189,18 @@ class Rule(FindingPattern):
 
     def covers(self, offender: Offender, *, foreign: bool) -> bool:
         """Whether the exception matches a finding, ignoring its expiry date."""
+        # Accepting a failure does not accept an inconclusive subject, nor the reverse.
         if (self.code == INCONCLUSIVE) != (offender.code == INCONCLUSIVE):
             return False
         if not self.fits(offender, foreign=foreign):
             return False
+        # A connection that has opened since is not accepted.
         if self.targets and connections.has_opened(offender.subject_with_sources, self.targets):
             return False
         if self.code and offender.code:
             return stable(self.code, foreign=foreign) == offender.code
 
+        # The exception or the finding has no code, so their texts decide.
         subject = stable(self.subject, foreign=foreign)
         cause = cause_of(self.cause, foreign=foreign)
         if (
@@ -285,6 +297,7 @@ def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
 
 
 def _pattern_of(offender: Offender, cause: str) -> FindingPattern:
+    """Returns the keys that match exactly this finding. A star in its name is escaped, so that it is no wildcard."""
     return FindingPattern(
         check=offender.check,
         subject=offender.name.replace("*", r"\*"),

@@ -19,6 +19,7 @@ CHECKS = {
     "zone": ("AVL-ZON-001",),
     "restore": ("RST-MAN-004",),
 }
+"""The checks that test each fault."""
 VOLUME_CHECK = "RST-VOL-003"
 
 REQUIRES = {
@@ -44,7 +45,7 @@ _OUT = "k8sha-trials"
 
 @dataclass(frozen=True)
 class Command:
-    """``note`` says what to prepare, or why the cluster cannot run the command."""
+    """A command that fills a cell. ``note`` says what to prepare, or why the cluster cannot run it."""
 
     text: str
     note: str = ""
@@ -57,6 +58,7 @@ def cluster_option(facts: Mapping[str, Any], argv: Sequence[str]) -> tuple[str, 
         (text for text in _values(argv, "--k8sha-cluster") if text.startswith(f"{name}=")), ""
     )
     if facts.get("made"):
+        # A fleet.json is the temporary file that k8sha wrote for one process.
         fleet = next(
             (path for path in _values(argv, "--k8sha-fleet") if not path.endswith("/fleet.json")),
             "",
@@ -71,6 +73,7 @@ def cluster_option(facts: Mapping[str, Any], argv: Sequence[str]) -> tuple[str, 
 
 
 def _values(argv: Sequence[str], option: str) -> list[str]:
+    """Returns the values of an option, whether written as ``--option=value`` or as two arguments."""
     joined = [text.removeprefix(f"{option}=") for text in argv if text.startswith(f"{option}=")]
     return joined + [value for name, value in pairwise(argv) if name == option]
 
@@ -93,12 +96,18 @@ def command(
             f"`k8sha drill run FILE --out {_OUT}/NAME`.",
         )
 
-    checks = failed or (
-        (VOLUME_CHECK,) if (fault, workload.kind) == ("restore", "StatefulSet") else CHECKS[fault]
-    )
+    if failed:
+        checks = failed
+    elif fault == "restore" and workload.kind == "StatefulSet":
+        checks = (VOLUME_CHECK,)
+    else:
+        checks = CHECKS[fault]
+
     argv = commands.argv("k8sha run {} {}", list(checks), commands.Options(option))
-    argv += [] if fault == "restore" else commands.argv("--namespace {}", workload.namespace)
+    if fault != "restore":
+        argv += commands.argv("--namespace {}", workload.namespace)
     argv += ["--out", _OUT]
+
     notes = []
     lacks = [_LACKS[need] for need in REQUIRES.get(checks[0], ()) if _lacks(facts, need)]
     if lacks:
@@ -115,6 +124,7 @@ def command(
 
 
 def _lacks(facts: Mapping[str, Any], need: str) -> bool:
+    """Whether the recorded capabilities show that a cluster lacks one, such as ``nodes>=2``. False without any."""
     recorded = capabilities(facts)
     name, _, least = need.partition(">=")
     count = str(recorded.get(name, ""))

@@ -122,6 +122,7 @@ def _workload(
     facts: Mapping[str, Any],
     workloads: Collection[Ref],
 ) -> Ref | None:
+    """Returns the workload that a drill concerns on a cluster. None if it names none, or several."""
     probe = _mapping(file.get("probe"))
     if probe.get("cluster", "") not in {"", facts.get("name")} or probe.get("api"):
         return None
@@ -152,6 +153,7 @@ def _drill_file(drill: DrillResult) -> Mapping[str, Any]:
 
 
 def _steps(parent: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """Yields the steps of a drill file, including nested ones."""
     for key in ("steps", "parallel", "during"):
         for step in map(_mapping, _list(parent.get(key))):
             yield step

@@ -18,6 +18,7 @@ FAULTS = ("pod", "update", "drain", "node", "zone", "dependency", "restore")
 
 _POD_SUFFIX = {"StatefulSet": r"-\d+"}
 _REPLICA_SET_SUFFIX = r"-[4-9bcdf]{5,10}-[a-z0-9]{5}"
+"""What a Deployment adds to its name for a pod: the hash of the template, and a random part."""
 
 
 class Ref(NamedTuple):
@@ -29,6 +30,9 @@ class Ref(NamedTuple):
 
     @classmethod
     def of(cls, ref: ObjectRef | None, subject: str) -> Ref | None:
+        """Returns the object of a finding, or else the one at the start of its subject. None unless it is
+        namespaced.
+        """
         ref = legacy_findings.namespaced_object(ref, subject)
         return cls(ref.kind, ref.namespace, ref.name) if ref else None
 
@@ -46,7 +50,7 @@ class Ref(NamedTuple):
         if other.kind == "Pod":
             pattern = name + _POD_SUFFIX.get(self.kind, _REPLICA_SET_SUFFIX)
         elif other.kind in {"claim", "PersistentVolumeClaim"} and self.kind == "StatefulSet":
-            pattern = rf".+-{name}-\d+"
+            pattern = rf".+-{name}-\d+"  # TEMPLATE-STATEFULSET-ORDINAL
         else:
             return False
 

@@ -1,4 +1,8 @@
-"""Collects workloads and evidence from records, and builds the table."""
+"""Collects workloads and evidence from records, and builds the table.
+
+The table has a row for each workload and a column for each fault. A cell is ``proved`` if an experiment or a drill
+showed that the workload survives that fault, ``failed`` if one showed that it does not, and otherwise ``never``.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Cell:
-    """``evidence`` is the failure or the last proof. A cell that is not proved has a command, unless a drill failed."""
+    """What is known about one workload and one fault.
+
+    ``evidence`` is the failure or the last proof. A cell that is not proved has a command, unless a drill failed.
+    """
 
     fault: str
     evidence: Evidence | None = None
@@ -47,13 +54,17 @@ class Row:
 
 @dataclass(frozen=True)
 class FaultTable:
-    """Rows with a failure come first. ``notes`` name what the table lacks."""
+    """The table of service by fault.
+
+    Rows with a failure come first. ``notes`` name what the table lacks.
+    """
 
     rows: list[Row]
     notes: list[str]
     faults: tuple[str, ...] = FAULTS
 
     def count(self, state: str) -> int:
+        """Returns the number of cells in a state."""
         return sum(cell.state == state for row in self.rows for cell in row.cells)
 
     def commands(self, limit: int | None = None) -> dict[Command, int]:
@@ -66,12 +77,15 @@ class FaultTable:
 
 @dataclass
 class _Cluster:
+    """What the records say about one cluster. ``option`` has the arguments that select it in a command."""
+
     facts: Mapping[str, Any]
     option: tuple[str, ...]
     workloads: set[Ref] = field(default_factory=set)
     listed: datetime | None = None
     """When a run last listed all workloads."""
     unnamed: int = 0
+    """How many of its workloads no record names."""
     evidence: dict[Ref, dict[tuple[str, str], Evidence]] = field(default_factory=dict)
     """The latest evidence for each workload, by fault and source."""
 
@@ -100,7 +114,7 @@ class _Cluster:
 
 
 class Collector:
-    """Takes runs oldest first, and then drills. Keeps only the latest evidence."""
+    """Builds the table from runs, which must be added oldest first, and then drills. Keeps only the latest evidence."""
 
     def __init__(self) -> None:
         self._clusters: dict[str, _Cluster] = {}
@@ -119,6 +133,7 @@ class Collector:
             if copies.is_twin(view.facts):
                 self._note_copy(view.name)
                 continue
+            # The name stood for several existing clusters, so its results cannot be attributed.
             is_ambiguous = len(view.uids) > 1 and not view.facts.get("made")
             if is_ambiguous or not identity(view.facts):
                 continue
@@ -143,6 +158,7 @@ class Collector:
                     cluster.add(workload, evidence)
 
     def add_drill(self, drill: DrillResult) -> None:
+        """Adds what a drill proves. If that is nothing, a note says why."""
         twins = [name for name, facts in drill.clusters.items() if copies.is_twin(facts)]
         if twins:
             self._note_copy(twins[0])
@@ -170,7 +186,10 @@ class Collector:
         ] = None
 
     def _cluster(self, facts: Mapping[str, Any], argv: tuple[str, ...] = ()) -> _Cluster:
-        """Finds a cluster by its UID first: a kept cluster can also be used through its context, by another name."""
+        """Returns the entry of a cluster, and creates it if it is new.
+
+        It is found by its UID first: a kept cluster can also be used through its context, by another name.
+        """
         keys = [key for key in (str(facts.get("uid") or ""), identity(facts)) if key]
         cluster = next((self._clusters[key] for key in keys if key in self._clusters), None)
         if cluster is None:
@@ -227,7 +246,10 @@ def _row_order(row: Row) -> tuple[bool, str, str, str, str]:
 
 
 def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:
-    """A failure stands until the check or drill that failed has passed."""
+    """Returns the cell for a workload and a fault.
+
+    A failure stands until the check or drill that failed has passed.
+    """
     latest = sorted(
         (e for e in cluster.evidence.get(workload, {}).values() if e.fault == fault),
         key=lambda e: e.time,

@@ -66,7 +66,7 @@ def evidence(
     subjects = _Subjects(result, workloads)
     failed, passed, doubted = subjects.by_verdict(result.findings)
     fault = experiment.fault
-    # It stops a node instead if the cluster has no zone that it may stop.
+    # That check stops a node instead if the cluster has no zone that it may stop.
     if result.check == _ZONE_OR_NODE_TRIAL:
         fault = _lost_domain(result)
 
@@ -74,6 +74,7 @@ def evidence(
         detail = f"{finding.subject}: {finding.seen}"
         yield workload, Evidence(fault, False, time, result.check, result.run, detail)  # noqa: FBT003
 
+    # A failure always counts. A pass counts only if no failure can be missing from the record.
     if not (finished and _has_ended(result) and all_kept(result)) or "" in doubted:
         return
 

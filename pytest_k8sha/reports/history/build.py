@@ -39,6 +39,7 @@ class _LatestTeams:
         self._namespaces: dict[tuple[str, str], str] = {}
 
     def add(self, model: ReportModel, tracker: Tracker) -> None:
+        """Remembers the teams of one night. They replace those of earlier nights."""
         self._objects.update(
             ((case.cluster, case.object), case.team) for case in tracker.open.values() if case.team
         )
@@ -51,6 +52,7 @@ class _LatestTeams:
                 self._namespaces[view.name, ""] = owners.team_of("")
 
     def of(self, cluster: str, namespace: str, name: str) -> str:
+        """Returns the team of an object, or else that of its namespace. Empty if no record names one."""
         return self._objects.get((cluster, name)) or self._namespaces.get((cluster, namespace), "")
 
     def of_workload(self, cluster: str, workload: Ref) -> str:
@@ -115,11 +117,12 @@ def build(
         copy_notice=copy_notice,
     )
     if exceptions:
-        _apply(history, *exceptions)
+        _apply_exceptions(history, *exceptions)
     return history
 
 
 def _add_drills(collector: Collector, sources: Sources) -> None:
+    """Adds the drills to the table of service by fault. One that cannot be read becomes a note."""
     # A resumed drill has several records in its folder.
     for folder, paths in grouped((path.parent, path) for path in sources.drills).items():
         try:
@@ -132,6 +135,7 @@ def _add_drills(collector: Collector, sources: Sources) -> None:
 def _validate_selection(
     teams: Sequence[str], namespaces: Sequence[str], cases: list[Case], rows: list[Row]
 ) -> None:
+    """Raises `UsageError` for a selected team or namespace that has neither a problem nor a workload."""
     known_teams = {case.team for case in cases} | {row.team for row in rows}
     _require("team", teams, known_teams)
 
@@ -160,6 +164,7 @@ def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
 
 def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point]:
     """Returns the nights, and the gaps between them and up to ``now``."""
+    # By how much each count changes on each night. The loop below adds these up.
     steps: list[Counter[tuple[str, str, bool]]] = [Counter() for _ in range(len(nights) + 1)]
     new = Counter[int]()
     fixed = Counter[int]()
@@ -172,14 +177,16 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
                 steps[index][case.team, *mark] += 1
             previous = mark
 
-        new[case.changes[0][0]] += case.new
-        fixed[case.changes[-1][0]] += case.state == "fixed"
+        first_night, _ = case.changes[0]
+        last_night, _ = case.changes[-1]
+        new[first_night] += case.new
+        fixed[last_night] += case.state == "fixed"
 
     points = []
     counts = Counter[tuple[str, str, bool]]()
     for index, night in enumerate(nights):
         counts.update(steps[index])
-        shown = +counts if night.has_data else None
+        shown = +counts if night.has_data else None  # a copy, without the counts of zero
         points.append(
             Point(night.started, night.name, 1, shown, new[index], fixed[index], night.missing)
         )
@@ -190,7 +197,7 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
     return points
 
 
-def _apply(history: History, path: Path, rules: list[Rule]) -> None:
+def _apply_exceptions(history: History, path: Path, rules: list[Rule]) -> None:
     """Marks the accepted problems, and lists the exceptions that expire. An accepted problem is still open."""
     history.exceptions_file = str(path)
     by_check = grouped((rule.check, rule) for rule in rules)

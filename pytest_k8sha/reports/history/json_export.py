@@ -64,7 +64,7 @@ def _service(row: Row) -> dict[str, Any]:
 
 
 def _night(point: Point) -> dict[str, Any]:
-    """A night without data has null for each count."""
+    """Returns the counts of a night. A night without data has null for each."""
     night = {
         "name": point.name or None,
         "started": point.time.isoformat(timespec="seconds"),

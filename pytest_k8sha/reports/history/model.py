@@ -39,6 +39,7 @@ class Point:
 
     @property
     def label(self) -> str:
+        """The time of a night, or the dates of a gap."""
         if self.name:
             return f"{self.time:%Y-%m-%d %H:%M}"
         last = f" to {self.time + (self.days - 1) * DAY:%Y-%m-%d}" if self.days > 1 else ""
@@ -47,10 +48,13 @@ class Point:
     def total(
         self, team: str | None = None, severity: str | None = None, *, evaluated: bool | None = None
     ) -> int:
+        """Returns the number of open problems that match the arguments. None matches any value."""
         return sum(
             count
-            for key, count in (self.counts or {}).items()
-            if team in {None, key[0]} and severity in {None, key[1]} and evaluated in {None, key[2]}
+            for (its_team, its_severity, is_evaluated), count in (self.counts or {}).items()
+            if team in {None, its_team}
+            and severity in {None, its_severity}
+            and evaluated in {None, is_evaluated}
         )
 
 
@@ -109,7 +113,10 @@ class Expiry:
 
 @dataclass
 class History:
-    """``open`` has the most severe problems first, and ``closed`` the latest first."""
+    """The problems of all stored nights, as the page and the terminal show them.
+
+    ``open`` has the most severe problems first, and ``closed`` the latest first.
+    """
 
     today: date
     points: list[Point]
@@ -163,15 +170,19 @@ class History:
     def team_names(self) -> list[str]:
         """The teams with a problem on any night, those with the most open problems first."""
         counts = Counter(case.team for case in self.open)
-        names = {key[0] for point in self.nights for key in point.counts or ()} | counts.keys()
+        names = {team for point in self.nights for team, _, _ in point.counts or ()} | counts.keys()
         return sorted(names, key=lambda team: (not team, -counts[team], team))
 
     @property
     def severities(self) -> list[str]:
-        unrated = any(not key[1] for point in self.nights for key in point.counts or ())
+        """The severities to show, worst first. The empty one, for unrated problems, only if a night has any."""
+        unrated = any(
+            not severity for point in self.nights for _, severity, _ in point.counts or ()
+        )
         return [severity for severity in SEVERITIES if severity or unrated]
 
     def count(self, state: str) -> int:
+        """Returns the number of open problems in a state, such as ``worse``."""
         return sum(case.state == state for case in self.open)
 
     def fix_times(self) -> tuple[FixTimes, list[FixTimes], list[FixTimes]]:

@@ -35,6 +35,7 @@ class NightFiles:
     """Where the records are stored, if ``paths`` are temporary copies."""
 
     def label(self, path: Path) -> str:
+        """Returns the name of a record for messages: where it is stored, not where its temporary copy is."""
         if not self.location:
             return str(path)
         return f"{self.location}/{path.name}"
@@ -50,6 +51,7 @@ class Sources:
     _first_lines: set[tuple[str, int]] = field(default_factory=set)
 
     def add_night(self, name: str, paths: Iterable[Path], location: str = "") -> None:
+        """Adds the usable records of one night of a store."""
         night = NightFiles(name, datetime.max.replace(tzinfo=UTC), [], location)
         paths = list(paths)
         for path in paths:
@@ -90,7 +92,11 @@ class Sources:
                 self.nights.append(latest[file.parent])
 
     def _admit(self, path: Path, label: str) -> datetime | None:
-        """Returns the start of a run's record. Returns None for a drill, a copy and an unreadable file."""
+        """Returns the start of a run's record, or None if the file is not to be used as a night.
+
+        That is a duplicate of an earlier record, an unreadable file (which is noted), or a drill (which is added to
+        ``drills``).
+        """
         try:
             lines = Reader(path).lines
             first, second = next(lines, None), next(lines, None)
@@ -117,6 +123,7 @@ class Sources:
             yield night, self._load(night)
 
     def _load(self, night: NightFiles) -> ReportModel:
+        """Merges the records of a night. Those that are damaged are left out, with a note."""
         with suppress(K8shaError):  # the loop below names the file
             model = merge_files(night.paths)
             if model.verified:

@@ -29,7 +29,7 @@ NO_RECORD = "no intact record of the cluster"
 
 
 class Reevaluation:
-    """What one night evaluated."""
+    """Answers what one night evaluated, and so whether an earlier finding that it lacks is fixed."""
 
     def __init__(self, model: ReportModel) -> None:
         self.results = by_key(model)
@@ -49,6 +49,7 @@ class Reevaluation:
         self._workloads: dict[str, Workloads] = {}
 
     def coverage(self, key: Key) -> Coverage:
+        """Returns the subjects that a check evaluated on a cluster."""
         if key not in self._coverages:
             self._coverages[key] = Coverage(self.results.get(key, []))
         return self._coverages[key]
@@ -108,6 +109,7 @@ class Reevaluation:
         return self.coverage(key).is_exempt(finding)
 
     def _subject_doubt(self, finding: Offender, *, selected: bool) -> str:
+        """Like `doubt`, for a check that ran to its end: returns why it may not have seen this subject."""
         key = finding.check, finding.cluster
         coverage = self.coverage(key)
         if not coverage.includes(finding):

@@ -17,6 +17,7 @@ def team(name: str) -> str:
 
 
 def days(value: float | None) -> str:
+    """Formats a number of days, with one decimal."""
     if value is None:
         return "-"
 
@@ -28,15 +29,16 @@ def days(value: float | None) -> str:
 
 
 def headline(history: History) -> str:
+    """Returns a text such as ``12 open problems, 2 critical``."""
     if not history.nights:
         return "No night has data"
     critical = sum(case.severity == "critical" for case in history.open)
-    return plural(len(history.open), "open problem") + (
-        f", {critical:,} critical" if critical else ""
-    )
+    suffix = f", {critical:,} critical" if critical else ""
+    return plural(len(history.open), "open problem") + suffix
 
 
 def period(history: History) -> str:
+    """Says how many nights have data, and from when to when."""
     nights = history.nights
     if not nights:
         return "No record has a verdict of a read-only check, so the number of open problems is unknown."
@@ -49,6 +51,7 @@ def period(history: History) -> str:
 
 
 def changes(history: History) -> str:
+    """Counts the problems that are new or were fixed in the last week."""
     if len(history.nights) < 2:
         return "New and fixed problems are shown from the second night on."
 
@@ -59,6 +62,7 @@ def changes(history: History) -> str:
 
 
 def states(history: History) -> str:
+    """Counts the open problems in a special state. Empty if there are none."""
     counts = {
         "got worse": history.count("worse"),
         "hidden by another problem": history.count("absorbed"),
@@ -92,6 +96,7 @@ def warnings(history: History) -> list[str]:
 
 
 def time_to_fix(times: FixTimes) -> str:
+    """Says how long fixes took, and how many could not be measured."""
     measured = "no fix with a known start"
     if times.days:
         measured = f"median {days(times.median)}, longest {days(times.longest)}, in {plural(len(times.days), 'case')}"
@@ -102,10 +107,12 @@ def time_to_fix(times: FixTimes) -> str:
 
 
 def since(case: Case) -> str:
+    """Returns the date from which a problem is known to be open."""
     return f"{case.since:%Y-%m-%d}" + ("" if case.dated else " or earlier")
 
 
 def duration(case: Case) -> str:
+    """Returns how long a closed problem was open."""
     if not case.dated or case.closed is None:
         return "start unknown"
     return days((case.closed - case.since).total_seconds() / 86400)

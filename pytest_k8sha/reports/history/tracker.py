@@ -32,6 +32,8 @@ _SAME_DAY = timedelta(hours=20)
 
 @dataclass(slots=True)
 class OpenFinding:
+    """A finding that has not been shown to be gone, and since when it is open."""
+
     offender: Offender
     since: datetime
     dated: bool
@@ -49,9 +51,12 @@ class Case:
     id: str
     cluster: str
     uid: str
+    """The identity of the cluster. Another cluster of the same name has other cases."""
     foreign: bool
+    """Whether k8sha did not create the cluster."""
     since: datetime
     dated: bool
+    """Whether ``since`` is when it began. Otherwise it may be older."""
     new: bool
     """False if it was open on the first night of its cluster, or continues another case."""
     title: str = ""
@@ -75,6 +80,8 @@ class Case:
 
 @dataclass(frozen=True)
 class Night:
+    """One night of the history. ``has_data`` is false if no cluster got a verdict."""
+
     name: str
     started: datetime
     has_data: bool
@@ -84,6 +91,8 @@ class Night:
 
 @dataclass
 class _Tonight:
+    """The night that is being added, indexed for lookups."""
+
     time: datetime
     evaluation: Reevaluation
     problems: dict[tuple[str, str], Problem]
@@ -97,15 +106,22 @@ class _Tonight:
 
 
 class Tracker:
-    """Takes the nights oldest first. Keeps the findings of open problems, and one small entry for each closed one."""
+    """Builds the history of problems from nights, which must be added oldest first.
+
+    It keeps the findings of open problems, and one small entry for each closed one.
+    """
 
     def __init__(self) -> None:
         self.nights: list[Night] = []
         self.open: dict[tuple[str, str], Case] = {}
+        """By the cluster's identity and the problem's id."""
         self.closed: list[Case] = []
         self._evaluated: dict[tuple[str, Key], Coverage] = {}
+        """The subjects that each check covered when it was last evaluated, by the cluster's identity."""
         self._checked: dict[str, datetime] = {}
+        """When each cluster last got a verdict."""
         self._identities: set[tuple[str, str]] = set()
+        """The name and identity of each cluster that a night has checked."""
         self._versions: set[str] = set()
 
     def add(self, name: str, time: datetime, model: ReportModel) -> None:
@@ -160,7 +176,8 @@ class Tracker:
         time = tonight.time
         for key in evaluation.results:
             if not evaluation.obstacle(key):
-                uid = evaluation.identities.get(key[1], "")
+                _, cluster = key
+                uid = evaluation.identities.get(cluster, "")
                 self._evaluated[uid, key] = evaluation.coverage(key)
 
         if tonight.experiments_only:
@@ -175,6 +192,9 @@ class Tracker:
         self.nights.append(Night(name, time, bool(checked), tuple(sorted(missing))))
 
     def _start(self, tonight: _Tonight, uid: str, offender: Offender) -> OpenFinding:
+        """Dates a finding that was not open before. It began tonight only if an earlier night saw its subject
+        without it.
+        """
         coverage = self._evaluated.get((uid, (offender.check, offender.cluster)))
         if coverage and coverage.judged(offender):
             return OpenFinding(offender, tonight.time, dated=True)
@@ -275,6 +295,7 @@ class Tracker:
             case.first_severity = case.severity
 
         if not problem:
+            # Of the reasons that keep the case open, "absorbed" comes first.
             case.state, case.reason = min(marks, key=lambda mark: mark[0] != "absorbed")
         elif severity_rank(case.severity) > severity_rank(case.first_severity):
             case.state = "worse"
@@ -293,6 +314,7 @@ class Tracker:
         tonight: _Tonight,
         earlier: dict[tuple[str, str], OpenFinding],
     ) -> None:
+        """Copies the texts and findings of tonight's problem into its case. A finding that was open keeps its date."""
         case.title = problem.title
         case.object = problem.object
         case.namespace = problem.namespace
@@ -319,7 +341,8 @@ class Tracker:
         if moved:
             if offender.id not in case.causes:
                 return None
-            return "absorbed", f"now part of: {moved[1].title}"
+            _, new_problem = moved
+            return "absorbed", f"now part of: {new_problem.title}"
 
         # The state stays if this run was not meant to evaluate the finding.
         if (
@@ -416,6 +439,7 @@ def _growth(appeared: list[Offender], cause: str, before: dict[str, OpenFinding]
     earlier = [finding.offender for finding in before.values()]
     values: dict[tuple[str, str, str], set[str]] = {}
     for offender in earlier:
+        # A cause code can list values after its kind, as in "kind:a,b".
         kind, _, listed = offender.code.partition(":")
         values.setdefault((offender.check, offender.name, kind), set()).update(listed.split(","))
 

@@ -33,6 +33,7 @@ class Entry:
     namespace: str | None
     """None if it has no object."""
     gravity: int
+    """0 for a note, 1 for a warning, 2 for an error, and one more if it is an error and broken."""
 
     @staticmethod
     def of(data: dict[str, Any]) -> Entry:
@@ -40,11 +41,12 @@ class Entry:
         rule = str(data["rule"])
         field = data["field"]
         ref = data.get("object")
-        part = (
-            without_indexes(field)
-            if rule.startswith("LNT-")
-            else "".join(re.findall(r"\[name=.*?\]", field))
-        )
+        # A lint rule is about a field. Of a check's field, only the name of the container counts.
+        if rule.startswith("LNT-"):
+            part = without_indexes(field)
+        else:
+            part = "".join(re.findall(r"\[name=.*?\]", field))
+
         name = f"{ref['kind']} {ref['name']} {part}" if ref else part
         gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
         gravity += data.get("broken", True) and data["severity"] == "error"

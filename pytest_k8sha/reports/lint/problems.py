@@ -41,9 +41,12 @@ def report_of(findings: Iterable[LintFinding]) -> tuple[ReportModel, list[LintFi
 
 
 def _result(findings: Sequence[LintFinding]) -> Result:
-    """Each of the linter's own rules is a cause. Its warnings are likely faults, and so come before advice."""
+    """Returns the findings of one rule as a failed result.
+
+    Each of the linter's own rules is a cause. Its warnings are likely faults, and so come before advice.
+    """
     first = findings[0]
-    rule = findings[0].rule
+    rule = first.rule
     severity = _SEVERITIES[first.own_severity]
     causes = list[Cause]()
     if first.outcome is None:
@@ -73,7 +76,10 @@ def _result(findings: Sequence[LintFinding]) -> Result:
 
 
 def _recorded(finding: LintFinding) -> Finding:
-    """The finding of a check is the same as on a cluster. That of a lint rule is named by its object and field."""
+    """Converts a finding of the linter to one of a report.
+
+    The finding of a check is the same as on a cluster. That of a lint rule is named by its object and field.
+    """
     if finding.outcome:
         return Finding(**vars(finding.outcome), purpose=finding.purpose)
     ref = finding.object or ObjectRef.for_name(finding.path, "File")
@@ -84,7 +90,7 @@ def _recorded(finding: LintFinding) -> Finding:
 
 
 def for_manifests(rules: Iterable[Rule]) -> list[Rule]:
-    """Manifests name no cluster, so the exceptions of all clusters apply to them."""
+    """Returns the exceptions without their clusters. Manifests name no cluster, so those of all clusters apply."""
     return [rule.model_copy(update={"cluster": "", "uid": ""}) for rule in rules]
 
 
@@ -131,6 +137,7 @@ def _apply_exceptions(model: ReportModel, rules: Sequence[Rule]) -> tuple[set[st
 
 
 def _has_broken_cause(offender: Offender) -> bool:
+    """Whether the cause of a finding means that the object is refused, or is broken now."""
     row = cause_table().find(offender)
     if row is None:
         return False

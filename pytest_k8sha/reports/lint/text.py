@@ -68,6 +68,7 @@ def _other_problem(cause: str, findings: list[LintFinding]) -> str:
 
 
 def _totals(result: Result, *, failing: int, passing: int) -> str:
+    """Returns the last line: whether the linter failed, and how many findings are accepted or not shown."""
     kind = "error" if result.fail_on == "error" else "broken finding"
     if result.compared:
         kind = f"new {kind}"

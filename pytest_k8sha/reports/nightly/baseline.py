@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.store import Store
 
 KEY = "baseline.json"
+"""The name of the baseline in the store."""
 _WITHOUT_FIXES = {"clusters": {"__all__": {"findings": {"__all__": {"fix"}}}}}
 """A patch is valid only for the state that its run saw, and the record has it."""
 NIGHT = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
@@ -93,6 +94,7 @@ class Changes:
 
     @property
     def noteworthy(self) -> bool:
+        """Whether a person is to be notified."""
         return bool(self.new or self.unjudged or self.grown or self.problem)
 
     def without_new(self, teams: Collection[str]) -> ClusterBaseline:

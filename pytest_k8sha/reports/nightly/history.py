@@ -109,6 +109,7 @@ def _add_trials(sources: Sources, store: Store, folder: Path) -> None:
 
 
 def _fetch(store: Store, key: str, folder: Path) -> Path | None:
+    """Returns a local path for a record, and downloads it if the store is remote. None if that store lacks it."""
     if isinstance(store, FolderStore):
         return Path(store.location, key)
 
@@ -131,6 +132,7 @@ def write_page(
     """
     deadline = clock.Deadline(limit)
     late = f"it took more than {limit:g} s"
+    # The last entry counts. If the thread adds none in time, it is this one.
     problems = [late]
 
     def check_deadline() -> None:

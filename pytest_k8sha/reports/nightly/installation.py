@@ -38,6 +38,7 @@ class Installation:
     openshift: bool = False
 
     def objects(self) -> Iterator[Object]:
+        """Yields the objects to install, in the order in which to apply them."""
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         yield {
             "apiVersion": "v1",
@@ -85,10 +86,12 @@ class Installation:
         )
 
     def _object(self, api_version: str, kind: str, **fields: Any) -> Object:
+        """Returns an object with the name and namespace of the installation."""
         metadata = {"name": self.name, "namespace": self.namespace}
         return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
     def _job(self) -> Object:
+        """Returns the spec of the Job: one pod, or one for each shard and one that reports."""
         labels = {"app.kubernetes.io/name": "k8sha", "app.kubernetes.io/instance": self.name}
         job = {
             "activeDeadlineSeconds": DEADLINE,
@@ -145,6 +148,8 @@ class Installation:
         }
 
     def _container(self) -> Object:
+        """Returns the container, without its volume mounts."""
+        # The Job's name and UID name the night, so that all of its pods use the same one.
         labels = {"JOB": "job-name", "JOB_UID": "controller-uid"}
         env: list[Object] = [
             {
@@ -156,7 +161,9 @@ class Installation:
             for name, label in labels.items()
         ]
         env.append({"name": "HOME", "value": _SCRATCH})
-        env += [{"name": "KUBECONFIG", "value": "/kube/config"}] if FLEET in self.files else []
+        if FLEET in self.files:
+            env.append({"name": "KUBECONFIG", "value": "/kube/config"})
+
         return {
             "name": "k8sha",
             "image": self.image,
@@ -181,14 +188,15 @@ class Installation:
         }
 
     def _args(self) -> Iterator[str]:
+        """Yields the arguments of `k8sha nightly`. Kubernetes replaces ``$(NAME)`` with that environment variable."""
         yield from ("nightly", "--night=$(JOB)-$(JOB_UID)", f"--out={_SCRATCH}/out")
         yield f"--records={self.bucket or '/records'}"
-        tenants = f",tenants=existing:{TENANTS}" if TENANTS in self.files else ""
-        yield (
-            f"--fleet={FLEET}"
-            if FLEET in self.files
-            else f"--cluster={self.cluster}=context:in-cluster{tenants}"
-        )
+        if FLEET in self.files:
+            yield f"--fleet={FLEET}"
+        else:
+            tenants = f",tenants=existing:{TENANTS}" if TENANTS in self.files else ""
+            yield f"--cluster={self.cluster}=context:in-cluster{tenants}"
+
         if self.shards > 1:
             yield f"--shard=$(JOB_COMPLETION_INDEX)/{self.shards}"
         if self.metrics_port:

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 SHOWN = 4
 """The maximum number of entries of the to-do list in a notification, and of problems for each."""
 IN_DATA = 100
+"""The maximum number of findings, and of problems, in the data for webhooks."""
 _FINDING_FIELDS = (
     "id",
     "check",
@@ -63,6 +64,7 @@ _PROBLEM_FIELDS = (
 
 
 def notification(outcome: Outcome, link: str = "") -> Notification:
+    """Returns the notification about the whole night, for the receivers that are not those of a team."""
     data = {**_data(outcome, outcome.new, outcome.new_problems()), "lost": outcome.problems}
     return Notification(
         "findings", title(outcome), "\n".join(lines(outcome, SHOWN)), link=link, data=data
@@ -111,6 +113,7 @@ def _problem_data(problem: Problem) -> dict[str, Any]:
 
 
 def _counted(new_problems: list[Problem]) -> str:
+    """Returns a text such as ``3 new problems (1 critical, 2 low)``."""
     severities = Counter(problem.severity for problem in new_problems)
     counts = ", ".join(
         f"{severities[name]} {name or 'unrated'}" for name in SEVERITIES if severities[name]
@@ -250,6 +253,9 @@ def _expired_exceptions(outcome: Outcome) -> list[str]:
 
 
 def _why_it_fails(result: Result, *, foreign: bool) -> str:
+    """Explains a result by its first failed subject that is not accepted, else by an inconclusive one, else by its
+    reason.
+    """
     failed = _unaccepted(of_result(result, foreign=foreign))
     if failed:
         return f"failed on {result.cluster}: {failed}"
@@ -328,6 +334,7 @@ def _team_option(team: str) -> commands.Options:
 
 
 def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -> Iterator[str]:
+    """Yields the commands that repeat the run on the reader's machine, and that accept the first problem."""
     if not new_problems:
         return
 
@@ -349,6 +356,7 @@ def _next_steps(outcome: Outcome, new_problems: list[Problem], team: str = "") -
 
 
 def _has_earlier(outcome: Outcome) -> bool:
+    """Whether an earlier night gives a baseline for any of the clusters."""
     return any(outcome.night.baseline.of(cluster).night for cluster in outcome.changes)
 
 
@@ -382,6 +390,7 @@ def _totals(outcome: Outcome, team: str = "") -> str:
 
     unchecked = len(still_open - current)
     note = f" ({unchecked} not checked again)" if unchecked else ""
+    # The first ten characters of an ISO 8601 time are its date.
     oldest = min(offender.since[:10] for offender in earlier)
     return f"{text}, {len(still_open)} still open{note}, the oldest since {oldest}."
 
@@ -396,6 +405,7 @@ def _first(texts: list[str], limit: int | None, noun: str) -> list[str]:
 
 
 def _short(text: str) -> str:
+    """Returns the text on one line, cut to 400 characters."""
     line = " ".join(text.split())
     if len(line) <= 400:
         return line

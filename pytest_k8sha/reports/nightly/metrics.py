@@ -68,6 +68,7 @@ def exposition(outcome: Outcome, *, delivered: bool) -> str:
 def _samples(
     outcome: Outcome, cluster: str, *, delivered: bool
 ) -> Iterator[tuple[str, dict[str, str], float]]:
+    """Yields the name, the labels and the value of each metric of a cluster."""
     model = outcome.models[cluster]
     changes = outcome.changes[cluster]
     yield "k8sha_last_run_timestamp_seconds", {}, int(clock.epoch())
@@ -96,6 +97,7 @@ def _samples(
                 counts[severity],
             )
 
+    # Each evaluated check starts at zero, so that its alert resolves.
     by_check = Counter(
         {(r.name, r.severity): 0 for r in model.results if r.verdict is not Verdict.NOT_EVALUATED}
     )
@@ -136,6 +138,7 @@ def _team_samples(
 
 
 def _escaped(text: str) -> str:
+    """Escapes the value of a label for the text format."""
     return text.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
 
 

@@ -27,12 +27,16 @@ HEARTBEAT = 10.0
 
 
 def record_key(night: str, cluster: str) -> str:
+    """Returns the key of a cluster's record in the store."""
     return f"nights/{night}/record-{cluster}.jsonl"
 
 
 @dataclass(frozen=True)
 class Night:
-    """All processes of a night have the same ``name``, ``clusters`` and number of ``shards``."""
+    """Writes and reads the files of one night in the store.
+
+    All processes of a night have the same ``name``, ``clusters`` and number of ``shards``.
+    """
 
     store: Store
     baseline: Baseline
@@ -41,6 +45,7 @@ class Night:
     shards: int = 1
 
     def key(self, file: str) -> str:
+        """Returns the key of a file of this night in the store."""
         return f"nights/{self.name}/{file}"
 
     def clusters_of(self, shard: int) -> list[str]:
@@ -74,10 +79,12 @@ class Night:
         self._beat(shard, done=True)
 
     def _beat(self, shard: int, *, done: bool, **details: str) -> None:
+        """Stores the status of a shard. Its time changes with each call, which shows that the shard is alive."""
         status = {"time": clock.wall().isoformat(timespec="milliseconds"), "done": done, **details}
         self.store.put(self.key(f"shard-{shard}.json"), json.dumps(status).encode())
 
     def _observe(self, cluster: str, observer: Observer, progress: Callable[[str], None]) -> None:
+        """Checks one cluster and stores its record. If the check did not finish, it also stores the reason."""
         with temporary.folder() as folder:
             record = Path(folder, "record.jsonl")
             problem = ""
@@ -87,6 +94,7 @@ class Night:
             except (K8shaError, OSError) as error:
                 problem = describe(error)
 
+            # A record without one complete line is of no use.
             if record.exists() and b"\n" in (content := record.read_bytes()):
                 self.store.put(record_key(self.name, cluster), content)
 
@@ -115,16 +123,12 @@ class Night:
                 elif content != previous and not deadline.passed:
                     pending[shard] = content, clock.Deadline(silence)
                 elif heartbeat_deadline.passed or deadline.passed:
-                    reason = (
-                        f"died; its last heartbeat was at {status['time']}"
-                        if status
-                        else "never started"
-                    )
-                    reason = (
-                        reason
-                        if heartbeat_deadline.passed
-                        else f"did not finish within {timeout:g} s"
-                    )
+                    if not heartbeat_deadline.passed:
+                        reason = f"did not finish within {timeout:g} s"
+                    elif status:
+                        reason = f"died; its last heartbeat was at {status['time']}"
+                    else:
+                        reason = "never started"
                     dead[shard] = f"shard {shard} of {self.shards} {reason}"
                     del pending[shard]
 
@@ -153,6 +157,7 @@ class Night:
         return self._fetch(record_key(night, cluster), folder)
 
     def _records_of(self, cluster: str, folder: Path) -> list[Path]:
+        """Fetches a cluster's record and the record of its loss, whichever of them exist."""
         paths = (
             self._fetch(record_key(self.name, name), folder)
             for name in (cluster, f"{cluster}.lost")
@@ -160,6 +165,7 @@ class Night:
         return [path for path in paths if path]
 
     def _fetch(self, key: str, folder: Path) -> Path | None:
+        """Copies a file from the store into a folder. Returns None if it is missing or empty."""
         content = self.store.get(key)
         if not content:
             return None

@@ -34,6 +34,7 @@ def team_folder(team: str) -> str:
 
 
 def _exposes(access: Offender, warning: Offender) -> bool:
+    """Whether a finding about someone's access is the reason for a warning in another team's report."""
     if access.cluster != warning.cluster:
         return False
     return exposure.exposes(
@@ -43,7 +44,10 @@ def _exposes(access: Offender, warning: Offender) -> bool:
 
 @dataclass
 class Outcome:
-    """``model`` has all clusters; ``models`` and ``changes`` are by cluster."""
+    """The result of one night, compared with the baseline.
+
+    ``model`` has all clusters; ``models`` and ``changes`` are by cluster.
+    """
 
     night: Night
     model: ReportModel
@@ -95,6 +99,7 @@ class Outcome:
 
     @cached_property
     def teams(self) -> list[str]:
+        """The selected teams, or else all teams of the report."""
         return list(self.model.selection.teams) or team_names(self.model)
 
     def of_team(self, team: str) -> tuple[ReportModel, Exceptions | None]:

@@ -73,6 +73,8 @@ def size_limit(key: str) -> int:
 
 
 class FolderStore:
+    """A `Store` in a local folder. A key is a relative path."""
+
     def __init__(self, root: Path) -> None:
         self._root = root
         self.location = str(root)

@@ -1,4 +1,8 @@
-"""The table of causes: those that checks declare, ``shared_causes.toml``, and ``causes.toml`` of other systems."""
+"""The table of causes: those that checks declare, ``shared_causes.toml``, and ``causes.toml`` of other systems.
+
+A row assigns findings to a cause. It is the id of a check, optionally followed by a cause code. The most specific
+row wins: a finding with the code ``a:b`` takes the row ``CHECK a:b``, else ``CHECK a``, else ``CHECK``.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +43,7 @@ _NAME = re.compile(
 
 
 def _matching(pattern: str, expected: str, value: object) -> str:
+    """Returns a text that matches the pattern. Otherwise raises `ValueError`, which says what was expected."""
     if not isinstance(value, str) or not re.search(pattern, value):
         raise ValueError(f"{value!r} is not {expected}")
     return value
@@ -174,7 +179,7 @@ class CauseTable:
                 self._add_row(row, cause, position)
 
     def _symptom_errors(self, cause: Cause, tables: Mapping[str, Any]) -> Iterator[str]:
-        """A cause may absorb only causes that exist, and have conditions and titles only for those that it absorbs."""
+        """Yields the errors in ``absorbs``: an unknown cause, or a condition or title for one not absorbed."""
         for name in cause.absorbs:
             if name not in tables and name not in self.causes:
                 yield f"{cause.name}.absorbs: there is no cause {name}"
@@ -216,6 +221,7 @@ def _read(path: Path) -> dict[str, Any]:
 def _validate(
     tables: Mapping[str, Any], earlier_errors: Sequence[str]
 ) -> tuple[dict[str, Cause], list[str]]:
+    """Builds the causes from their tables. Returns them, and the earlier errors followed by the new ones."""
     causes = {}
     errors = [*earlier_errors]
     for name, table in tables.items():
@@ -253,7 +259,7 @@ def cause_table() -> CauseTable:
 
 
 def cause_named(name: str) -> Cause | None:
-    """Returns None for a cause that only a user's own check declares."""
+    """Returns the cause of this name. None for a cause that only a user's own check declares."""
     return cause_table().causes.get(name) or _WITHOUT_CHECK.get(name)
 
 
@@ -273,6 +279,7 @@ def _cause_table(installed: tuple[System, ...]) -> CauseTable:
 
 
 def _add_system(table: CauseTable, system: System) -> None:
+    """Adds the causes of a third-party system: those of its ``causes.toml``, and those that its checks declare."""
     path = Path(import_module(system.package).__path__[0], "causes.toml")
     if path.exists():
         table.add(path)

@@ -32,6 +32,8 @@ class Member(NamedTuple):
 
 
 class Classified(NamedTuple):
+    """A failed finding, with the object and the cause of the problem that it belongs to."""
+
     ref: ObjectRef
     cause: Cause
     member: Member
@@ -54,6 +56,7 @@ def _classify_drills(model: ReportModel) -> Iterator[Classified]:
 
 
 def _classify_results(model: ReportModel) -> Iterator[Classified]:
+    """Yields the failed findings of all results. Those that lack the binding of their problem come last."""
     bindings_of_user: dict[tuple[str, str], dict[str, ObjectRef]] = {}
     without_binding: list[tuple[Cause, Member]] = []
     for cause, member in _with_causes(model):
@@ -141,7 +144,10 @@ def _move_to_root_objects(classified: list[Classified]) -> list[Classified]:
 
 
 def _table_for(result: Result) -> CauseTable:
-    """The causes of a user's own check are in its record. So are those of a bundled check in a copied suite."""
+    """Returns the table of causes that applies to a result.
+
+    The causes of a user's own check are in its record. So are those of a bundled check in a copied suite.
+    """
     if not result.causes or result.check in cause_table().rows:
         return cause_table()
 

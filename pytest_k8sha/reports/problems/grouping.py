@@ -103,6 +103,7 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
     for group in sorted(groups.values(), key=lambda group: order.get(group.cause.name, 0)):
         for name in group.cause.absorbs:
             symptom = roots.get(name)
+            # Two causes can absorb each other, which must not form a cycle.
             if symptom is None or any(below is group for below in symptom.with_symptoms()):
                 continue
             if _absorbs(group.cause, name, symptom.members[0].finding):
@@ -180,6 +181,7 @@ def _variant(
 
 
 def _observation(finding: Offender) -> str:
+    """Returns what a finding saw, shortened, as the end of a title."""
     text = one_line(finding.seen)
     if len(text) > SEEN_IN_TITLE:
         text = f"{text[: SEEN_IN_TITLE - 1]}…"

@@ -54,6 +54,12 @@ def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
 
 
 def _rank(problem: Problem) -> tuple[int, ...]:
+    """Returns the urgency of a problem as a sort key.
+
+    First come the problems that stop DNS, an entry point or a database, then the other urgent ones, the minor ones,
+    and those of add-ons. Within each of these tiers the consequence decides, then whether a rehearsal showed the
+    outage, the severity, whether the whole cluster is affected, and the number of dependents.
+    """
     if problem.add_on:
         return (len(_PURPOSES) + 1,)
 
@@ -74,6 +80,7 @@ def _rank(problem: Problem) -> tuple[int, ...]:
 
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
+    """Returns the entry for problems that are alike. ``name`` becomes its id."""
     first = group[0]
     cause = cause_named(first.cause)
 
@@ -124,6 +131,7 @@ def _dependents_clause(group: Sequence[Problem]) -> str:
 
 
 def _add_on_entry(name: str, group: Sequence[Problem]) -> TodoItem:
+    """Returns the one entry for the minor problems of an add-on."""
     group = sorted(
         group, key=lambda problem: (problem.consequence is Consequence.HYGIENE, problem.cause)
     )

@@ -32,7 +32,10 @@ _PRUNING = "pruning"
 
 @dataclass
 class Sentence:
-    """With ``losses``, ``statement`` is what follows from each of them."""
+    """One statement of an answer, such as ``Without zone a, shop/web is down.``
+
+    With ``losses``, ``statement`` is what follows from each of them.
+    """
 
     verdict: Verdict
     statement: str
@@ -42,6 +45,7 @@ class Sentence:
 
     @property
     def text(self) -> str:
+        """The whole sentence. The losses of several single nodes are summarized."""
         names = list(dict.fromkeys(self.losses))
         nodes = [name.removeprefix("node ") for name in names if re.fullmatch(r"node \S+", name)]
         if len(nodes) > 1:
@@ -142,13 +146,17 @@ def _opening(action: str, scenario: str) -> str:
 
 
 def _was_rehearsed(results: Sequence[Result]) -> bool:
+    """Whether a rehearsal or an upgrade check was evaluated."""
     return any(
         r.check.startswith(_ON_REQUEST) and r.verdict is not Verdict.NOT_EVALUATED for r in results
     )
 
 
 def _sentences(results: Sequence[Result]) -> list[Sentence]:
-    """The checks take turns, and so do the objects, so that one cause cannot fill a short list."""
+    """Returns the sentences of all results, the worst verdict first. Equal statements are merged.
+
+    The checks take turns, and so do the objects, so that one cause cannot fill a short list.
+    """
     merged: dict[tuple[Verdict, str], Sentence] = {}
     by_check: list[list[Sentence]] = []
     for result in sorted(
@@ -164,6 +172,7 @@ def _sentences(results: Sequence[Result]) -> list[Sentence]:
 
     mentions = Counter[str]()
 
+    # A sentence ranks by how often its object was mentioned before. sorted() calls this once for each, in order.
     def rank(sentence: Sentence) -> tuple[int, int]:
         subject = sentence.about or legacy_findings.topic_of(sentence.statement)
         mentions[subject] += 1
@@ -255,6 +264,9 @@ def _with_subject(finding: Finding) -> str:
 
 
 def _sentence(verdict: Verdict, text: str, losses: set[str], about: str = "") -> Sentence:
+    """Builds a sentence. If the text begins with ``Without LOSS, ``, the loss is kept apart so that it can be
+    merged.
+    """
     text = text.removesuffix(".")
     loss, _, statement = text.removeprefix("Without ").partition(", ")
     if loss in losses:

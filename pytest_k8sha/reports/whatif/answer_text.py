@@ -77,6 +77,7 @@ def _sentences(sentences: Sequence[Sentence], count: int, arguments: str) -> lis
 
 
 def _outages(texts: Sequence[str], count: int) -> list[str]:
+    """Returns the first ``count`` sentences about workloads that others depend on, with a heading."""
     share = f" ({count} of {len(texts):,})" if texts[count:] else ""
     return [
         "",
@@ -86,6 +87,7 @@ def _outages(texts: Sequence[str], count: int) -> list[str]:
 
 
 def _unknown(texts: Sequence[str], count: int, arguments: str) -> list[str]:
+    """Returns the first ``count`` things that the rehearsal could not establish, with a heading."""
     share = f" ({count} of {len(texts):,}; all: {_GAPS}{arguments})" if texts[count:] else ""
     return [
         "",
@@ -95,6 +97,7 @@ def _unknown(texts: Sequence[str], count: int, arguments: str) -> list[str]:
 
 
 def _widest_map(grid: Grid, workloads: int) -> list[str]:
+    """Returns the heat map with as many columns as fit the terminal, and its legend."""
     for columns in range(_MAP_COLUMNS, 0, -1):
         heat_map = grid.heat_map(workloads, columns)
         table = _table(heat_map)
@@ -124,10 +127,10 @@ def _table(heat_map: HeatMap) -> list[str]:
 
 
 def _heading(column: Column) -> list[str]:
+    """Returns the two rows of a column's heading: the action, and what it applies to."""
     action, name = column.heading
-    if (
-        column.is_node and name[:1].isalpha()
-    ):  # a host name loses its domain; an address stays whole
+    # A host name loses its domain. An IP address stays whole.
+    if column.is_node and name[:1].isalpha():
         name = name.partition(".")[0]
 
     name = _shorten(name, _HEADING_WIDTH)
@@ -137,6 +140,7 @@ def _heading(column: Column) -> list[str]:
 
 
 def _workload(subject: str) -> str:
+    """Returns the label of a row. A subject that is too long loses its kind first."""
     return _shorten(
         subject if len(subject) <= _NAME_WIDTH else subject.split(" ", 1)[-1], _NAME_WIDTH
     )

@@ -38,7 +38,10 @@ VERDICT_STATES = {Verdict.FAILED: State.FAILED, Verdict.INCONCLUSIVE: State.COND
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """``replicas`` is ``after/before``, ``lowest→after/before``, or ``blocks`` for a workload that stops a drain."""
+    """What one scenario does to one workload.
+
+    ``replicas`` is ``after/before``, ``lowest→after/before``, or ``blocks`` for a workload that stops a drain.
+    """
 
     state: State = State.UNAFFECTED
     replicas: str = ""
@@ -73,6 +76,8 @@ class Column:
 
 @dataclass(frozen=True)
 class HeatMap:
+    """The part of a `Grid` that is shown. ``rows`` has the cells of each workload; ``omitted`` counts the others."""
+
     columns: list[Column]
     rows: dict[str, list[Cell]]
     omitted: str
@@ -175,6 +180,7 @@ def _cells(result: Result) -> defaultdict[tuple[str, str], dict[str, Cell]]:
 
 
 def _cell(effect: rows.EffectRow, *, accepted: bool) -> Cell:
+    """Returns the cell for one workload in one scenario."""
     if effect.verdict is Verdict.FAILED:
         state = State.ACCEPTED if accepted else State.FAILED
     elif effect.verdict is not Verdict.PASSED:
@@ -184,14 +190,14 @@ def _cell(effect: rows.EffectRow, *, accepted: bool) -> Cell:
     else:
         state = State.FEWER_REPLICAS if effect.after < effect.before else State.RECOVERS
 
-    lowest = (
-        f"{effect.lowest}→" if effect.lowest < effect.after and state is not State.RECOVERS else ""
-    )
+    has_dipped = effect.lowest < effect.after and state is not State.RECOVERS
+    lowest = f"{effect.lowest}→" if has_dipped else ""
     replicas = "blocks" if effect.blocker else f"{lowest}{effect.after}/{effect.before}"
     return Cell(state, replicas, effect.reason, 1 - effect.after / max(effect.before, 1))
 
 
 def _rank(cells: Sequence[Cell]) -> tuple[int, float, int]:
+    """Returns a sort key, worst first: by the worst state, its share of lost replicas, and how often it occurs."""
     state, lost_share = max(
         ((cell.state, cell.lost_share) for cell in cells), default=(State.UNAFFECTED, 0)
     )
@@ -199,6 +205,7 @@ def _rank(cells: Sequence[Cell]) -> tuple[int, float, int]:
 
 
 def _count(states: Sequence[int]) -> str:
+    """Returns a text such as ``12 affected workloads (2 failed)``. Empty without any."""
     outages = (State.FAILED, State.CONDITIONAL, State.INTERRUPTED)
     counts = ", ".join(
         f"{states.count(state):,} {state.label}" for state in outages if state in states
