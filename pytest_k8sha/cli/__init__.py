@@ -10,7 +10,7 @@ def main() -> None:
     """The entry point of the command. Ends the process with the exit code of `pytest_k8sha.cli.app`."""
     # Imports and parsed documents create many objects, and hardly any cycles.
     gc.set_threshold(150_000)
-    # If the caller ignores it, the exit codes of children are lost.
+    # A process inherits an ignored SIGCHLD from its caller, and then loses the exit codes of its children.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
 
     from pytest_k8sha.cli.app import app

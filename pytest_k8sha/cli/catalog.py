@@ -28,11 +28,12 @@ INDEX = Path(__file__).with_name("catalog_index.json")
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
     stored = None if folders else index()
-    rows = described(
-        Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"])
-        if stored
-        else read(folders)
-    )
+    if stored:
+        catalogue = Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"])
+    else:
+        catalogue = read(folders)
+    rows = described(catalogue)
+
     if as_json:
         console.dump(rows)
     elif markdown:

@@ -10,6 +10,7 @@ from pytest_k8sha.core.errors import UsageError
 _BY_NAME = re.compile(r"pytest[-_.]k8sha(\[.*\])?\s*([=<>~!].*)?", re.IGNORECASE)
 _URL = re.compile(r"[a-z][a-z+]*://.*", re.IGNORECASE)
 _VARIABLE = re.compile(r"\$\{\{.*?\}\}|\$\{?\w+\}?")
+"""A variable of a CI system: ``${{ secrets.NAME }}``, ``${NAME}`` or ``$NAME``."""
 
 _TOKEN = {"github": "${{ secrets.K8SHA_TOKEN }}", "gitlab": "${K8SHA_TOKEN}"}
 """How a workflow of each CI system refers to the secret K8SHA_TOKEN."""

@@ -67,6 +67,7 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
 
 
 def _check_destination(file: Path) -> None:
+    """Raises `UsageError` if the file cannot be written, or exists and is neither empty nor a snapshot."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
 
     if not (file.parent.is_dir() and os.access(file.parent, os.W_OK)):

@@ -45,14 +45,19 @@ def _overview(folder: Path) -> list[str]:
         return []
 
     try:
-        model, rules = load(records), options.read_exceptions(None)
+        model = load(records)
+        exceptions_file = options.read_exceptions(None)
     except K8shaError as error:
         console.note(f"the summary has no problem list: {error}")
         return []
 
-    accepted = apply(model, rules[1], str(rules[0])) if rules else None
+    accepted = None
+    if exceptions_file:
+        path, rules = exceptions_file
+        accepted = apply(model, rules, str(path))
+
     overview = Overview(model, exceptions=accepted, arguments=arguments_for([folder]))
-    # Two rows: the heading, the folded tests.
+    # The heading and the folded tests take a row each.
     if model.results or model.missing:
         return overview.lines(ROWS - 2)
     return []

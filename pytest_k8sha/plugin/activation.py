@@ -54,7 +54,7 @@ def serve(config: pytest.Config) -> None:
         if any(case["clusters"] for case in collected(config).values()):
             session.fleet  # noqa: B018 - creates the fleet, and records failures for the workers
     except K8shaError as error:
-        path = f"!{error}"
+        path = f"!{error}"  # after "!", a worker reads an error instead of a path
     except pytest.exit.Exception as error:
         files.write(folder / "run", f"!{error.msg}")
         raise

@@ -40,7 +40,7 @@ class ClusterLocks:
         if case and not self.session.dry:
             # A single-cluster test may also use others, for example as restore targets.
             if case.everywhere or "fleet" in getattr(item, "fixturenames", ()):
-                names = sorted(self.session.names)
+                names = sorted(self.session.names)  # one order for all workers prevents a deadlock
             elif case.cluster:
                 names = [case.cluster]
 

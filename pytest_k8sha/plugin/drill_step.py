@@ -53,7 +53,9 @@ class Outcomes:
 
 
 def _reason(report: pytest.TestReport | pytest.CollectReport) -> str:
+    """Returns the reason of a skip, or the first line of a failure."""
     if isinstance(report.longrepr, tuple):
-        return report.longrepr[2]
+        _path, _line, message = report.longrepr
+        return message
     crash = getattr(report.longrepr, "reprcrash", None)
     return str(crash.message if crash else report.longreprtext).partition("\n")[0]

@@ -38,7 +38,7 @@ def pytest_runtest_protocol(
                 cluster.snapshot.release()
 
         gc.collect(2 if ends_suite else 1)
-        # glibc keeps freed buffers, such as of pages.
+        # glibc keeps freed memory, such as the buffers of responses, until malloc_trim returns it to the system.
         trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
         if trim:
             trim(0)

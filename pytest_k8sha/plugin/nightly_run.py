@@ -38,6 +38,7 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
         try:
             run.fleet[name].client.request("GET", "/version", timeout=_TIMEOUT)
         except RequestError as error:
+            # A 403 shows that the API server still responds.
             if not (isinstance(error, ApiError) and error.status == 403):
                 problem = f"the connection to cluster {name} was lost during its checks: {error}"
                 results.unusable[name] = {"problem": problem, "unjudged": inconclusive[name]}

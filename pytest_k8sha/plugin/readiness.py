@@ -31,10 +31,12 @@ class Readiness:
 
     @staticmethod
     def file(name: str) -> str:
+        """Returns the name of a cluster's file in the run's folder."""
         return f"ready-{name}.json"
 
     @classmethod
     def load(cls, folder: RunFolder, name: str) -> Readiness:
+        """Reads the result of a cluster's set-up. If there is none, that is its problem."""
         path = folder.path / cls.file(name)
         if not path.exists():
             return cls(

@@ -90,6 +90,7 @@ class Signals:
         self._interruption.restore_handlers()
 
     def _hold(self) -> None:
+        """Keeps Ctrl-C from interrupting the teardown, if the run has anything to tear down."""
         if self.session.begun:
             with suppress(ValueError):
                 self._interruption.hold()
@@ -126,6 +127,7 @@ class End:
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
+        """Corrects the exit code of a run that proved nothing, and tears down what the run created."""
         if self.results.without_cluster:
             exitstatus = session.exitstatus = K8shaError.exit_code
         elif exitstatus == pytest.ExitCode.OK and self.results.nothing_evaluated:

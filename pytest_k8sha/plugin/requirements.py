@@ -55,7 +55,10 @@ def require_of_cluster(session: Session, name: str, needs: Needs) -> None:
 
 
 def _require_capabilities(cluster: Cluster, name: str, required: tuple[str, ...]) -> None:
-    """A capability that is known to be missing comes first: the test then does not apply, whatever the others are."""
+    """Raises `NotEvaluated` if the cluster lacks a capability, and `Inconclusive` if that is unknown.
+
+    A capability that is known to be missing comes first: the test then does not apply, whatever the others are.
+    """
     capabilities = cluster.capabilities
     undecided = capabilities.undecided(required)
     decided = [requirement for requirement in required if requirement not in undecided]

@@ -74,6 +74,7 @@ def _is_about_workload(finding: dict[str, Any]) -> bool:
 
 
 def _without_surplus_passed(findings: list[Finding]) -> list[Finding]:
+    """Returns the findings without the passed ones beyond `PASSED_KEPT`."""
     kept = []
     passed = 0
     for finding in findings:

@@ -41,6 +41,7 @@ class TestNamespaces:
         cluster.await_applied = test.await_applied
 
     def _note(self, test: ClusterInTest, namespace: str) -> None:
+        """Notes a namespace for the test, and for a wider-scoped fixture that is being set up, until its teardown."""
         test.note_namespace(namespace)
         if self._fixture_requests and namespace not in test.fixture_namespaces:
             test.fixture_namespaces.append(namespace)
@@ -100,5 +101,6 @@ class TestNamespaces:
         return self._created[key]
 
     def _end(self, key: tuple[int, str], lifecycle: Any) -> None:
+        """Deletes a namespace that `_of` created, by running its generator to the end."""
         del self._created[key]
         next(lifecycle, None)

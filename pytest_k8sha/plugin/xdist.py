@@ -97,6 +97,7 @@ class Controller:
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_xdist_make_scheduler(self, config: pytest.Config, log: Any) -> Any:
+        """Gives each cluster its own worker if there are enough clusters. None leaves the choice to xdist."""
         if config.option.dist != "load" or not _has_own_workers(self.session):
             return None
         from pytest_k8sha.plugin.scheduling import ClusterScheduling
@@ -105,6 +106,7 @@ class Controller:
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_handlecrashitem(self, crashitem: str, report: pytest.TestReport) -> None:
+        """Records a test whose worker crashed as inconclusive."""
         case = collected(self.session.config).get(crashitem)
         if case is None:
             return

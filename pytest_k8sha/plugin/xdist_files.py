@@ -10,9 +10,11 @@ from typing import Any
 import pytest
 
 INPUT = "k8sha_rendezvous"
+"""The key in xdist's ``workerinput`` under which a worker gets the path of the shared folder."""
 
 
 MEETING = pytest.StashKey[str]()
+"""The path of the shared folder, in the controller."""
 
 
 FOLDER_DEADLINE = 1800.0

@@ -16,6 +16,7 @@ OPEN_TO_ALL = ("ingress-not-isolated", "ingress-from-all-namespaces")
 """The cause codes of connections that the target does not limit to certain tenants."""
 
 _CONNECTION = re.compile(rf"(?:tenants? (.+)|{OTHER_TENANTS}) → (tenant \S+)")
+"""Matches ``tenants bank, crm → tenant shop``, and the same with `OTHER_TENANTS` as the source."""
 
 
 def sources(subject: str) -> list[str]:

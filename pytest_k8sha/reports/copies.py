@@ -16,6 +16,7 @@ REHEARSALS = ("AVL-WIF-", "AVL-CHG-")
 
 
 def is_twin(facts: Mapping[str, Any]) -> bool:
+    """Whether the facts describe a copy of a cluster, which has the provider ``twin``."""
     return facts.get("provider") == "twin"
 
 
@@ -37,6 +38,7 @@ def notice(model: ReportModel) -> str:
 
 
 def _is_prediction(result: Result) -> bool:
+    """Whether a result says something that it learned from a copy."""
     if not result.on_copy or result.verdict is Verdict.NOT_EVALUATED:
         return False
     # If it is inconclusive without a finding, the copy may not have started.

@@ -43,7 +43,10 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
 
 
 def _add_or_renew(rule: Rule, entries: list[Any], existing: list[Rule]) -> None:
-    """``entries`` are the YAML nodes of the file, and ``existing`` the same exceptions as they were read."""
+    """Adds an exception to the file's entries, or updates the one for the same finding.
+
+    ``entries`` are the YAML nodes of the file, and ``existing`` the same exceptions as they were read.
+    """
     data = rule.model_dump(exclude_defaults=True)
     data["until"] = rule.until.replace()  # a copy avoids a YAML alias
     if rule.check:
@@ -60,7 +63,7 @@ def _add_or_renew(rule: Rule, entries: list[Any], existing: list[Rule]) -> None:
 
 
 def _write(path: Path, content: bytes) -> None:
-    """Keeps the mode of the file, and a symbolic link to it."""
+    """Writes the file, and keeps its mode and a symbolic link to it."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644

@@ -37,7 +37,7 @@ def exposes(
     name: str, code: str, related: Sequence[ObjectRef], namespace: str, access: str
 ) -> bool:
     """Whether a finding of `CHECK` with these fields gives its account an access of `CODES` to a namespace."""
-    # The account's own follows.
+    # The first related namespace is the one that was reviewed. The account's own namespace follows it.
     reviewed = next((ref.name for ref in related if ref.kind == "Namespace"), "")
     applies = reviewed == namespace or any(ref.kind == "ClusterRoleBinding" for ref in related)
     return applies and access in CODES and grants_any(name, code, CODES[access][1])

@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 
 class FailedDrills:
-    """The last run of a drill that passed or failed counts. An inconclusive run does not resolve a failure."""
+    """Collects the drills that failed.
+
+    The last run of a drill that passed or failed counts. An inconclusive run does not resolve a failure.
+    """
 
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
@@ -31,6 +34,7 @@ class FailedDrills:
                 self._ends[name] = line["time"], run, data
 
     def results(self) -> list[Result]:
+        """Returns a failed result for each drill whose last verdict is a failure, sorted by name."""
         ends = sorted(self._ends.items())
         return [
             _result(name, time, run, data)
@@ -40,6 +44,7 @@ class FailedDrills:
 
 
 def _result(name: str, time: str, run: str, data: dict[str, Any]) -> Result:
+    """Describes a failed drill as the result of a critical check."""
     texts = {
         "title": f"The drill {name} meets its objectives",
         "nodeid": f"Drill {name}",

@@ -59,7 +59,7 @@ def missing_right(result: Result) -> str:
 
 
 def lines(model: ReportModel) -> list[str]:
-    """Returns a line for each permission, starting with the one that blocks the most checks."""
+    """Returns a heading and a line for each permission, starting with the one that blocks the most checks."""
     missing = []
     for result in model.results:
         permission = _missing_permission(result)

@@ -29,7 +29,10 @@ class ChartRow:
 
 @dataclass(frozen=True)
 class Chart:
-    """``dimension`` is the attribute of a problem that the rows stand for."""
+    """A table of open problems, with a column for each consequence.
+
+    ``dimension`` is the attribute of a problem that the rows stand for.
+    """
 
     dimension: str
     rows: list[ChartRow]
@@ -83,4 +86,5 @@ def _dimension(problems: Sequence[Problem]) -> str:
 
 
 def _urgency(row: ChartRow) -> tuple[list[int], str]:
+    """Returns a sort key: the row with the most problems of the most urgent consequence comes first."""
     return [-row.counts[consequence] for consequence in Consequence], row.label

@@ -48,6 +48,7 @@ def _suggestions(text: str, problems: Sequence[Problem], checks: Iterable[str]) 
 
 
 def _names(problem: Problem) -> set[str]:
+    """Returns every name by which a command can refer to a problem."""
     entries = (".".join(problem.entry[:length]) for length in (2, 3))
     return {
         problem.id,

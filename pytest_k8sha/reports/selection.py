@@ -18,6 +18,7 @@ class Selection:
         return cls(tuple(sorted(set(teams))), tuple(sorted(set(namespaces))))
 
     def includes(self, namespace: str, team: str) -> bool:
+        """Whether both filters admit this namespace and team. An empty filter admits all."""
         return (not self.teams or team in self.teams) and (
             not self.namespaces or namespace in self.namespaces
         )

@@ -16,7 +16,10 @@ POSSIBLE = "A declared dependency only makes an outage possible."
 
 
 def depend_on(dependents: Sequence[str], pronoun: str = "it", limit: int = 2) -> str:
-    """Such as ``payments/api and the route shop.example.com depend on it``. ``limit`` workloads are named."""
+    """Returns a text such as ``payments/api and the route shop.example.com depend on it``.
+
+    It names ``limit`` workloads and one route, and counts the rest.
+    """
     routes = [f"the {name}" for name in dependents if name.startswith("route ")]
     workloads = [name.partition(" ")[2] for name in dependents if not name.startswith("route ")]
     names = workloads[:limit] + routes[:1]

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 @dataclass
 class Failures:
-    """``errors`` are those after which the run went on. ``note`` prints a line."""
+    """Collects and reports the errors of a nightly run.
+
+    ``errors`` are those after which the run went on. ``note`` prints a line.
+    """
 
     receivers: Sequence[Receiver]
     note: Callable[[str], None]
@@ -57,6 +60,7 @@ class Failures:
                 signal.signal(signal.SIGTERM, previous)
 
     def notify(self, *causes: str) -> None:
+        """Tells the receivers that the run failed, with these causes and the collected errors."""
         text = "\n".join(dict.fromkeys([*causes, *self.errors]))
         for delivery in send(
             self.receivers, Notification("abort", "k8sha: the nightly run failed", text)

@@ -13,6 +13,7 @@ from pytest_k8sha.reports.nightly import message
 from pytest_k8sha.reports.nightly.outcome import Outcome, team_folder
 
 _ASSIGNMENT = re.compile(r"([A-Za-z0-9][\w.-]*(?::[\w.-]+)?)=(.+)", re.DOTALL)
+"""Splits ``TEAM=RECEIVER``. The name of the team may contain one colon."""
 
 
 @dataclass

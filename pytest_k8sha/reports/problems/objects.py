@@ -8,7 +8,10 @@ from pytest_k8sha.reports.findings import BINDINGS, Offender
 
 
 def problem_object(finding: Offender, scope: str) -> ObjectRef:
-    """``scope`` is the key ``object`` of the finding's cause. The cluster stands in for a finding without a subject."""
+    """Returns the object that a finding's problem is about.
+
+    ``scope`` is the key ``object`` of the finding's cause. The cluster stands in for a finding without a subject.
+    """
     if scope == "cluster" or finding.object is None:
         if finding.cluster:
             return ObjectRef.for_name(finding.cluster, "Cluster")
@@ -17,6 +20,7 @@ def problem_object(finding: Offender, scope: str) -> ObjectRef:
         return binding
     if scope == "namespace" and (namespace := _namespace(finding, finding.object)):
         return ObjectRef.for_namespace(namespace)
+    # The finding of a budget belongs to the one workload that the budget covers.
     if finding.object.kind == "PodDisruptionBudget" and len(finding.related) == 1:
         return finding.related[0]
     return finding.object

@@ -72,6 +72,7 @@ class Rating:
 
 
 def _is_minor(problem: Problem, cause: Cause, purpose: Purpose | None, *, is_add_on: bool) -> bool:
+    """Whether a problem can wait. Hygiene always can, and what is broken or exposed never can."""
     if problem.consequence is Consequence.HYGIENE:
         return True
     if problem.consequence in {Consequence.BROKEN, Consequence.EXPOSED}:
@@ -87,7 +88,7 @@ def _is_minor(problem: Problem, cause: Cause, purpose: Purpose | None, *, is_add
 
 
 def _with_rehearsal(problem: Problem, rehearsal: RehearsedPatch) -> Problem:
-    """A patch that failed on the copy is withheld."""
+    """Returns the problem with the rehearsal of its patch. A patch that failed on the copy is withheld."""
     if rehearsal.verdict is Verdict.FAILED:
         remedy = f"its patch is {rehearsal}. Resolve that first. Then: {problem.remedy}"
         return replace(problem, fix=None, remedy=remedy, rehearsal=rehearsal)

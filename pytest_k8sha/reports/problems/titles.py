@@ -43,7 +43,7 @@ def omission(count: int) -> str:
 
 
 def _names(refs: Sequence[ObjectRef]) -> list[str]:
-    """Names a kind that several objects share only once."""
+    """Returns the names of objects for a title. A kind that all of them share is named only once."""
     kinds = {ref.kind for ref in refs}
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
         # Workloads come first, so that the kind of another object does not seem to apply to them.

@@ -33,6 +33,8 @@ class EffectRow:
 
 @dataclass(frozen=True, slots=True)
 class ScenarioRow:
+    """The verdict and the summary of one scenario, such as the loss of a zone."""
+
     scenario: Words
     action: Words
     verdict: RecordedVerdict
@@ -43,6 +45,8 @@ class ScenarioRow:
 
 @dataclass(frozen=True, slots=True)
 class ChangeRow:
+    """What a change of manifests does to one subject."""
+
     subject: Words
     effect: Words
     verdict: RecordedVerdict
