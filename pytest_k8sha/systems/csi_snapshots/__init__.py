@@ -6,9 +6,8 @@ from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, Storage
 
 
 def _ready_to_use(status: dict[str, Any]) -> tuple[bool, str]:
-    return bool(
-        status.get("readyToUse")
-    ), f"readyToUse is {'true' if status.get('readyToUse') else 'not true'}"
+    is_ready = bool(status.get("readyToUse"))
+    return is_ready, f"readyToUse is {'true' if is_ready else 'not true'}"
 
 
 _READINESS_RULES = [

@@ -9,10 +9,8 @@ def _is_synced_and_healthy(status: dict[str, Any]) -> tuple[bool, str]:
     sync, health = (
         (status.get(part) or {}).get("status", "Unknown") for part in ("sync", "health")
     )
-    return (sync, health) == (
-        "Synced",
-        "Healthy",
-    ), f"its sync status is {sync}, its health {health}"
+    is_ready = sync == "Synced" and health == "Healthy"
+    return is_ready, f"its sync status is {sync}, its health {health}"
 
 
 SYSTEM = System(
