@@ -107,9 +107,9 @@ EMPTY = frozenset(
         "updateStrategy",
     }
 )
-"""Fields where an empty mapping equals a missing one: servers drop those of the first two lines, and write the others
-depending on their version. Elsewhere it has a meaning: ``podSelector: {}`` selects every pod, and ``emptyDir: {}`` is a
-volume."""
+"""Fields where an empty mapping equals a missing one: servers drop those from ``labels`` to ``requests``, and write the
+others depending on their version. Elsewhere it has a meaning: ``podSelector: {}`` selects every pod, and
+``emptyDir: {}`` is a volume."""
 
 _RESOLUTION = 1
 """Object timestamps have a resolution of one second."""
