@@ -1,6 +1,10 @@
 """Revokes what a binding grants to tenants beyond their own scope.
 
 A fix is derived from the binding and not from a finding, so all findings that the binding causes carry the same one.
+
+A subject that should not have the role there is removed from the binding. If the others may keep the role but not
+its `FORBIDDEN` permissions, a Role that only they have is narrowed. A subject is a text such as ``User alice`` or
+``Group developers``.
 """
 
 from __future__ import annotations
@@ -66,7 +70,7 @@ def attach(judge: Judge, tenants: Sequence[Tenant]) -> None:
 
 def owners(tenants: Sequence[Tenant], subject: str) -> list[Tenant]:
     """Returns the tenants that a subject such as ``Group NAME`` belongs to."""
-    namespace = _account(subject)[0]
+    namespace, _ = _account(subject)
     if namespace:
         return [tenant for tenant in tenants if namespace in tenant.namespaces]
     name = subject.partition(" ")[2]
@@ -124,6 +128,7 @@ class BindingFixes:
         return self._fixes[namespace, name].get(subject)
 
     def _list(self, kind: str, namespace: str) -> Sequence[Object]:
+        """Lists a kind in a namespace or, without one, its cluster-scoped form: ClusterRole for Role."""
         return self._cluster.snapshot.current(
             API_VERSION, kind if namespace else f"Cluster{kind}", namespace
         )
@@ -134,6 +139,7 @@ class BindingFixes:
 
     @cached_property
     def _login(self) -> set[str]:
+        """The user who runs the check, and that user's groups, as subjects."""
         user, groups = self._cluster.snapshot.derived(
             "login", lambda: credentials.whoami(self._cluster.client)
         )
@@ -183,13 +189,16 @@ class BindingFixes:
         return dict.fromkeys(affected, Fix(". ".join(sentences) + ".", tuple(needed)))
 
     def _may_lose(self, subject: str, *, cluster_admin: bool) -> bool:
-        """False for the user who runs the check, for what may be the platform, and for an account that pods use."""
+        """Whether a fix may take permissions from a subject.
+
+        False for the user who runs the check, for what may be the platform, and for an account that pods use.
+        """
         if subject in self._login:
             return False
         if subject in ANONYMOUS_SUBJECTS:
             return True
 
-        namespace = _account(subject)[0]
+        namespace, _ = _account(subject)
         # A person who administers the cluster may be an operator who also works in a tenant.
         if not namespace:
             return len(owners(self._tenants, subject)) == 1 and not cluster_admin
@@ -234,6 +243,7 @@ class BindingFixes:
         return not home or self._without(role, self._forbidden(subject)) == []
 
     def _forbidden(self, subject: str) -> Mapping[str, frozenset[str]]:
+        """Returns the verbs that a subject must not have in its own namespaces, by resource."""
         roles = [
             role for tenant in owners(self._tenants, subject) for role in _roles(tenant, subject)
         ]
@@ -351,16 +361,18 @@ def _grants_everything(rule: Object) -> bool:
 
 
 def _removal(binding: Object, removed: Sequence[str]) -> Change:
+    """Returns the change that removes subjects from a binding, or deletes it if none would remain."""
     subjects = binding["subjects"]
-    entries = [
-        (i, s)
-        for i, s in enumerate(subjects)
-        if subjects_of({**binding, "subjects": [s]})[0] in removed
-    ]
+    entries = []
+    for index, subject in enumerate(subjects):
+        name = subjects_of({**binding, "subjects": [subject]})[0]
+        if name in removed:
+            entries.append((index, subject))
     if len(entries) == len(subjects):
         return changes.delete(binding)
 
     steps: list[Object] = []
+    # From the end, so that a removal does not shift the indexes of the next ones.
     for index, subject in reversed(entries):
         path = f"/subjects/{index}"
         steps += [{"op": "test", "path": path, "value": subject}, {"op": "remove", "path": path}]

@@ -41,26 +41,27 @@ def separate(cluster: Cluster, tenants: Sequence[Tenant], flow: Flow) -> Fix | N
         if not all(owners(tenants, _subject(subject)) for subject in rule["subjects"]):
             return None
 
-    needed = []
+    patches = []
+    # Without a distinguisherMethod, all requests of a FlowSchema are one flow, and share their queues.
     if flow.level.exempt or not flow.by:
         spec = {
             "priorityLevelConfiguration": {"name": name_of(level)},
             "distinguisherMethod": {"type": flow.by or "ByUser"},
         }
-        needed.append(changes.patch(schema, {"spec": spec}, "merge"))
+        patches.append(changes.patch(schema, {"spec": spec}, "merge"))
 
     queuing = level["spec"]["limited"]["limitResponse"].get("queuing") or {}
     if queuing.get("queues", 0) < 2:
         if _is_built_in(level):
             return None
         limited = {"limitResponse": {"type": "Queue", "queuing": QUEUING}}
-        needed.append(changes.patch(level, {"spec": {"limited": limited}}, "merge"))
+        patches.append(changes.patch(level, {"spec": {"limited": limited}}, "merge"))
 
     summary = (
         f"Give the requests of FlowSchema {flow.schema} separate queues in priority level {name_of(level)}; a client "
         "that floods the API server is throttled."
     )
-    return Fix(summary, tuple(needed))
+    return Fix(summary, tuple(patches))
 
 
 def _by_name(cluster: Cluster, kind: str) -> dict[str, Mapping[str, Any]]:
@@ -68,11 +69,12 @@ def _by_name(cluster: Cluster, kind: str) -> dict[str, Mapping[str, Any]]:
 
 
 def _is_built_in(obj: Mapping[str, Any]) -> bool:
-    """The API server reverts changes to these."""
+    """Whether the API server maintains the object, and so reverts changes to it."""
     return annotations_of(obj).get("apf.kubernetes.io/autoupdate-spec") == "true"
 
 
 def _subject(subject: Mapping[str, Any]) -> str:
+    """Returns a subject of a FlowSchema as ``User NAME`` or ``Group NAME``."""
     account = subject.get("serviceAccount")
     if account:
         return f"User system:serviceaccount:{account['namespace']}:{account['name']}"

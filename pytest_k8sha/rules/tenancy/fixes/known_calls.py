@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 
 def _pods(cluster: Cluster, namespace: str, selector: Mapping[str, str] | None) -> Iterator[Pod]:
+    """Yields the pods and templates of a namespace that a Service's selector matches, without names or addresses."""
     for template in (pod_specs.read(cluster, namespace) or {}).values():
         if covers(selector, labels_of(template)):
             obj = {
@@ -32,17 +33,20 @@ def _pods(cluster: Cluster, namespace: str, selector: Mapping[str, str] | None) 
 
 
 def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | None:
-    """Returns the pods that an edge leads to with the ingress rule for it, unless a policy blocks the edge today. None
-    if the caller's labels or the port are unknown, so that a rule would admit too much."""
-    kind, home, name = parts_of(edge.caller)
+    """Returns the pod selector and the ingress rule that keep a call of the dependency map working.
+
+    Empty if the call reaches no pod today. None if the caller's labels or the port are unknown, so that a rule would
+    admit too much.
+    """
+    kind, caller_namespace, name = parts_of(edge.caller)
     _, namespace, target = parts_of(edge.target)
     # The caller is a template, which has no address to compare with an ipBlock.
-    today = evaluate.Evaluator(Rules.of(cluster, namespace).policies, ip_blocks=False)
+    current_policies = evaluate.Evaluator(Rules.of(cluster, namespace).policies, ip_blocks=False)
     service = _spec_of(cluster.snapshot.current("v1", "Service", namespace), target)
 
-    templates = pod_specs.read(cluster, home) or {}
+    templates = pod_specs.read(cluster, caller_namespace) or {}
     labels = labels_of(templates.get(f"{kind} {name}", {}))
-    caller = Pod(name, Namespace.of(cluster.snapshot.namespace(home)), "", labels)
+    caller = Pod(name, Namespace.of(cluster.snapshot.namespace(caller_namespace)), "", labels)
     pods = list(_pods(cluster, namespace, service.get("selector")))
     called = _called_ports(service, edge.port)
     knows_port = bool(called or edge.port)
@@ -53,19 +57,20 @@ def allow_rules(cluster: Cluster, edge: Edge) -> list[tuple[Object, Object]] | N
     for entry in called or [{"port": edge.port}]:
         protocol = entry.get("protocol", "TCP")
         port: Any = entry.get("targetPort", entry["port"])
-        if any(_admits(today, caller, pod, protocol, port) for pod in pods):
+        if any(_admits(current_policies, caller, pod, protocol, port) for pod in pods):
             ports.append({"protocol": protocol, "port": port})
 
+    # Prefer the workload's selector: other labels of its pods, such as a version, may change.
     selector = {"matchLabels": labels}
     if kind in pod_specs.CONTROLLERS["apps/v1"]:
-        workload = _spec_of(cluster.snapshot.current("apps/v1", kind, home), name)
+        workload = _spec_of(cluster.snapshot.current("apps/v1", kind, caller_namespace), name)
         selector = workload.get("selector", selector)
 
     if not ports:
         return []
 
-    in_home = {"matchLabels": {policy.NAME_LABEL: home}}
-    peer = {"namespaceSelector": in_home, "podSelector": selector}
+    in_caller_namespace = {"matchLabels": {policy.NAME_LABEL: caller_namespace}}
+    peer = {"namespaceSelector": in_caller_namespace, "podSelector": selector}
     return [({"matchLabels": service["selector"]}, {"from": [peer], "ports": ports})]
 
 

@@ -1,4 +1,8 @@
-"""Closes the namespaces of a tenant to ingress from other tenants. Its own namespaces and the platform's stay open."""
+"""Closes the namespaces of a tenant to ingress from other tenants. Its own namespaces and the platform's stay open.
+
+In each namespace, the fix narrows the ingress rules that admit any namespace, and adds the policy `NAME` if none
+selects all pods. Calls from other tenants that the dependency map knows get policies of their own.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +60,7 @@ class _Call(NamedTuple):
 
 
 def isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isolation | None:
-    """Returns None if no namespace of the tenant can be closed without a decision."""
+    """Returns the fix that isolates a tenant; None if none of its namespaces can be closed without a decision."""
     if "object" in tenant.promises and tenant.model:  # the Tenant object specifies the isolation
         return None
     try:
@@ -110,7 +114,12 @@ def _calls_to_keep(
     """Returns the known calls from other tenants into the closed namespaces; None if one cannot be allowed exactly."""
     crossing = []
     for edge in edges:
-        if parts_of(edge.target)[1] in closed and parts_of(edge.caller)[1] in foreign:
+        _, target_namespace, _ = parts_of(edge.target)
+        if target_namespace not in closed:
+            continue
+
+        _, caller_namespace, _ = parts_of(edge.caller)
+        if caller_namespace in foreign:
             crossing.append(edge)
 
     if any(edge.source == "route" for edge in crossing):  # its controller is unknown
@@ -133,8 +142,10 @@ def _allow_policies(calls: Iterable[_Call], closed: Mapping[str, _Closing]) -> l
             _, namespace, service = parts_of(edge.target)
             # It is created first, and must not isolate its pods from the clients that the new default deny admits.
             created = [change for change in closed[namespace].changes if change.action == "create"]
-            first = [change.body["spec"]["ingress"][0] for change in created]
-            by_service[edge.target] = _manifest(ALLOW_POLICY + service, namespace, pods, first)
+            default_rules = [change.body["spec"]["ingress"][0] for change in created]
+            by_service[edge.target] = _manifest(
+                ALLOW_POLICY + service, namespace, pods, default_rules
+            )
 
         ingress = by_service[edge.target]["spec"]["ingress"]
         if rule not in ingress:
@@ -215,7 +226,8 @@ def _manifest(
 
 
 def _narrowed(rule: Mapping[str, Any], allowed: dict[str, Any]) -> dict[str, Any]:
-    """Restricts the peers that are open to any namespace."""
+    """Returns an ingress rule in which the peers that are open to any namespace also require ``allowed``."""
+    # A rule without peers admits everybody.
     peers = copy.deepcopy(rule.get("from")) or [{"namespaceSelector": {}}]
     for peer in peers:
         selector = peer.get("namespaceSelector")

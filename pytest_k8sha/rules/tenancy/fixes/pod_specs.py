@@ -32,9 +32,8 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
     try:
         for api_version, kinds in CONTROLLERS.items():
             for kind in kinds:
-                for obj in filter(
-                    _creates_pods, cluster.snapshot.current(api_version, kind, namespace)
-                ):
+                objects = cluster.snapshot.current(api_version, kind, namespace)
+                for obj in filter(_creates_pods, objects):
                     spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
                     templates[f"{kind} {name_of(obj)}"] = spec["template"]
         pods = cluster.snapshot.current("v1", "Pod", namespace)
@@ -45,7 +44,7 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
 
 
 def _creates_pods(obj: Mapping[str, Any]) -> bool:
-    """False for the revisions of a Deployment and for finished Jobs."""
+    """Whether a controller's template counts. That of a Deployment's ReplicaSet or of a finished Job does not."""
     finished = any(condition(obj, name).get("status") == "True" for name in ("Complete", "Failed"))
     return not finished and controller(obj).get("kind") != "Deployment"
 

@@ -32,14 +32,14 @@ file or a proxy."""
 
 @dataclass(frozen=True)
 class Access:
-    """The ``cluster`` and the ``user`` of a kubeconfig."""
+    """The address of an API server and the credentials for it: the ``cluster`` and the ``user`` of a kubeconfig."""
 
     server: Mapping[str, Any] = field(repr=False)
     user: Mapping[str, Any] = field(repr=False)
 
     @classmethod
     def from_file(cls, path: str | Path | None, context: str = "") -> Access:
-        """Raises `FileProblems` and `UsageError`."""
+        """Reads a context of a kubeconfig file. Raises `FileProblems` and `UsageError`."""
         config = kubeconfig.load(path, context or None).config
         return cls(config["clusters"][0].get("cluster") or {}, config["users"][0].get("user") or {})
 
@@ -83,7 +83,8 @@ class Access:
         return replace(self, server={**self.server, "server": url, **tls})
 
     def client(self, host: Cluster, guard: Guard, identity: str) -> Client:
-        # here: each command with a fleet imports this module.
+        """Returns a client with these credentials. ``identity`` names its user in messages."""
+        # Imported late, because each command with a fleet imports this module.
         from pytest_k8sha.clusters.kube.client import Client
 
         config = {

@@ -127,6 +127,7 @@ class GuestModel(ABC):
         return {"workload": PersonaOrder(serviceAccount="default")}
 
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+        """Validates the spec of a new or an existing guest, and fills in its defaults. Raises `UsageError`."""
         options = self.options_of(order)
         if options.existing:
             if not order.name or order.template or order.overlays:
@@ -158,6 +159,7 @@ class GuestModel(ABC):
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Guest:
+        """Creates a guest and waits for its API server. For an existing guest, only verifies that it exists."""
         guest = self.describe(cluster, order)
         exists = self.find(guest) is not None
         if guest.options.existing:
@@ -227,6 +229,7 @@ class GuestModel(ABC):
         return resource.find(guest.name, guest.namespace if resource.kind.namespaced else "")
 
     def _resource(self, host: Cluster) -> Resource:
+        """Returns the host's resource for `kind`. If it is not served, discovery is repeated once."""
         for _ in range(2):
             served = next(
                 (kind for kind in host.kinds if (kind.group, kind.kind) == self.kind), None
@@ -242,6 +245,7 @@ class GuestModel(ABC):
 
 
 def _startup_problem(guest: Guest) -> str:
+    """Returns why the guest's API server does not answer yet; empty if it does."""
     try:
         with guest.access() as access:
             access.client(guest.cluster, guest.guard(), str(guest)).get(

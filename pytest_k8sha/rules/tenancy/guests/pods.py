@@ -25,7 +25,10 @@ SYNC_TIMEOUT = 60.0
 
 @dataclass(frozen=True)
 class Outcome:
-    """``arrived`` is the pod on the host. Without it and without a ``denial``, ``detail`` is all that is known."""
+    """What became of a pod that was created in a guest.
+
+    ``arrived`` is the pod on the host. Without it and without a ``denial``, ``detail`` is all that is known.
+    """
 
     arrived: Object | None = None
     denial: Denial | None = None

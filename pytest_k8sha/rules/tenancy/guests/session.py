@@ -24,7 +24,10 @@ ACCOUNT_TIMEOUT = 120.0
 
 
 class GuestSession:
-    """``client`` sends requests to the guest's API server as its administrator."""
+    """Creates objects in a guest, and deletes them when it ends. Get one from `opened`.
+
+    ``client`` sends requests to the guest's API server as its administrator.
+    """
 
     def __init__(self, guest: Guest, access: Access, cleanup: ExitStack) -> None:
         self.guest = guest

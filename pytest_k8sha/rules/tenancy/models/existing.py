@@ -30,8 +30,8 @@ class ExistingOptions(BaseModel):
 
 
 class ExistingModel:
-    """See `pytest_k8sha.rules.tenancy.models.base.TenancyModel`. It is read-only, and acts as a persona through
-    impersonation or a kubeconfig, so it works under any impact ceiling."""
+    """The `pytest_k8sha.rules.tenancy.models.base.TenancyModel` of tenants that already exist. It is read-only, and
+    acts as a persona through impersonation or a kubeconfig, so it works under any impact ceiling."""
 
     name = "existing"
     options: type[BaseModel] = ExistingOptions
@@ -41,6 +41,7 @@ class ExistingModel:
     several = 1
 
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
+        """Returns a spec for each selected tenant of the mapping file, or the spec itself if it names no file."""
         options = ExistingOptions.model_validate(order.keys)
         if order.template or order.overlays:
             raise UsageError(

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 
 class NamespaceModel:
-    """See `pytest_k8sha.rules.tenancy.models.base.TenancyModel`. A tenant without a template must already exist, and is
-    used as its spec describes it."""
+    """The `pytest_k8sha.rules.tenancy.models.base.TenancyModel` of plain namespaces. A tenant without a template
+    must already exist, and is used as its spec describes it."""
 
     name = "namespace"
     options: type[BaseModel] = NoKeys

@@ -80,11 +80,11 @@ class OperatedModel(ABC):
             "template": order.template or self.folder,
         }
         filled, objects = template.prepare(order.model_copy(update=update))
-        listed = [name_of(obj) for obj in objects if built_in(obj) == "Namespace"]
+        template_namespaces = [name_of(obj) for obj in objects if built_in(obj) == "Namespace"]
         problems = [
-            f"tenant.yaml does not list the Namespace {n}"
-            for n in listed
-            if n not in filled.namespaces
+            f"tenant.yaml does not list the Namespace {name}"
+            for name in template_namespaces
+            if name not in filled.namespaces
         ]
         problems = [*problems, *self.template_problems(filled, self.main_objects(objects))]
         if problems:
@@ -107,10 +107,11 @@ class OperatedModel(ABC):
             ) from error
 
         template.refuse_foreign(cluster, tenant.namespaces)
-        written = {name_of(obj): obj for obj in objects if built_in(obj) == "Namespace"}
+        from_template = {name_of(obj): obj for obj in objects if built_in(obj) == "Namespace"}
         bare = {"apiVersion": "v1", "kind": "Namespace"}
         namespaces = [
-            written.get(name) or {**bare, "metadata": {"name": name}} for name in tenant.namespaces
+            from_template.get(name) or {**bare, "metadata": {"name": name}}
+            for name in tenant.namespaces
         ]
         rest = [obj for obj in objects if built_in(obj) != "Namespace"]
         self.establish(tenant, namespaces, rest)
@@ -123,6 +124,7 @@ class OperatedModel(ABC):
         return template.describe(cluster, order, self)
 
     def main_objects(self, objects: Sequence[Object]) -> list[Object]:
+        """Returns those of a template's objects that have the operator's ``kind``."""
         return [
             obj
             for obj in objects
@@ -145,12 +147,14 @@ class OperatedModel(ABC):
             raise
 
     def apply_to_each(self, tenant: Tenant, objects: Sequence[Object]) -> None:
+        """Applies objects to every namespace of the tenant, RoleBindings last. One that names its namespace is
+        applied once."""
         for namespace in tenant.namespaces:
             tenant.cluster.await_namespace(namespace)
         for obj in sorted(objects, key=lambda obj: obj["kind"] == "RoleBinding"):
-            for namespace in (
-                (tenant.namespace,) if obj["metadata"].get("namespace") else tenant.namespaces
-            ):
+            has_namespace = obj["metadata"].get("namespace")
+            targets = (tenant.namespace,) if has_namespace else tenant.namespaces
+            for namespace in targets:
                 tenant.cluster.apply([obj], namespace)
 
     def wait(self, tenant: Tenant, pending: Callable[[], str]) -> None:

@@ -26,7 +26,7 @@ class Models:
 
     def __init__(self, extra: Iterable[TenancyModel] = ()) -> None:
         self._models: dict[str, TenancyModel] = {}
-        # Otherwise the models are imported on first use.
+        # Additional models are validated at once. Without any, the built-in ones are imported on first use.
         extra = list(extra)
         if extra or has_third_party_systems():
             self._load(TENANCY_MODELS.merged_with(extra))
@@ -51,9 +51,10 @@ class Models:
         self._models = models | self._models
 
     def get(self, name: str) -> TenancyModel:
-        """Raises `UsageError` with the known names."""
+        """Returns the model with this name. Raises `UsageError` with the known names."""
         if not self._models:
             self._load(())
+        # Reading `names` also loads the models of the systems, which is needed only for a name that is not known yet.
         if name not in self._models and name not in self.names:
             raise UsageError("unknown tenancy model", value=name, allowed=self._models)
         return self._models[name]

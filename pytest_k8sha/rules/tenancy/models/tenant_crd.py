@@ -52,8 +52,8 @@ class TenantCrdOptions(BaseModel):
 
 
 class TenantCrdModel:
-    """See `pytest_k8sha.rules.tenancy.models.base.TenancyModel`. The template holds the Tenant object; the cluster has
-    the CustomResourceDefinition, and a controller for it."""
+    """The `pytest_k8sha.rules.tenancy.models.base.TenancyModel` of Tenant objects. The template holds the Tenant
+    object; the cluster has the CustomResourceDefinition, and a controller for it."""
 
     name = "tenant-crd"
     options: type[BaseModel] = TenantCrdOptions
@@ -74,6 +74,7 @@ class TenantCrdModel:
         if has_handbook_schema(written) and filled.expects is None:
             filled = filled.model_copy(update={"expects": _expectations(written)})
 
+        # A tenant does not promise what its Tenant object turns off.
         promises = set(self.promises)
         if not (spec.get("networking") or {}).get("isolation", True):
             promises.remove("network")
@@ -118,13 +119,13 @@ class TenantCrdModel:
         self._resource(tenant.cluster).delete(tenant.name, missing_ok=True)
 
     def total_quota(self, tenant: Tenant) -> dict[str, Fraction]:
-        spec = normalized(tenant.cluster.resource(API, KIND).get(tenant.name), tenant.namespaces)[
-            "spec"
-        ]
+        """Returns the limits that the Tenant object sets for all of its namespaces together."""
+        stored = tenant.cluster.resource(API, KIND).get(tenant.name)
+        spec = normalized(stored, tenant.namespaces)["spec"]
         return {name: parse(amount) for name, amount in (spec.get("quota") or {}).items()}
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
-        """What this run did not create in the tenant comes from the controller."""
+        """Whether an object comes from the controller, which is assumed for all that this run did not create."""
         return LABEL_RUN not in labels_of(obj)
 
     def _resource(self, cluster: Cluster) -> Resource:
@@ -166,6 +167,8 @@ class TenantCrdModel:
 
     @staticmethod
     def _await_ready(tenants: Resource, name: str, deadline: float) -> None:
+        """Waits until the controller reports the current generation ready. Raises `EnvironmentFailure`."""
+
         def phase() -> Object:
             tenant = normalized(tenants.get(name), ())
             return {
@@ -203,10 +206,9 @@ class TenantCrdModel:
 def _expectations(tenant: Object) -> Expectations:
     """Returns the rules for pods that a Tenant of the handbook schema declares."""
     security = tenant["spec"].get("security") or {}
+    is_restricted = security.get("podSecurityStandard") == "restricted"
     return Expectations(
-        podSecurity="restricted"
-        if security.get("podSecurityStandard") == "restricted"
-        else "baseline",
+        podSecurity="restricted" if is_restricted else "baseline",
         registries=[
             f"{registry.rstrip('/')}/" for registry in security.get("allowedRegistries") or []
         ],

@@ -27,9 +27,9 @@ _HANDBOOK_FIELDS = {"displayName", "contact", "costCenter", "environment", "reso
 
 def has_handbook_schema(tenant: Object) -> bool:
     spec = tenant.get("spec") or {}
-    return "namespaces" not in spec and bool(
-        _HANDBOOK_FIELDS & spec.keys() or isinstance(spec.get("users"), list)
-    )
+    if "namespaces" in spec:
+        return False
+    return bool(_HANDBOOK_FIELDS & spec.keys()) or isinstance(spec.get("users"), list)
 
 
 def normalized(tenant: Object, namespaces: Sequence[str]) -> Object:

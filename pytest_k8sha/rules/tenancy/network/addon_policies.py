@@ -27,7 +27,10 @@ UNFILTERED = (
 
 @dataclass
 class AddonPolicies:
-    """``address`` is an IP that a new pod could get."""
+    """The policies of a cluster's network plugins and meshes. Call `read` first.
+
+    ``address`` is an IP that a new pod could get.
+    """
 
     view: ClusterView
     address: str
@@ -40,7 +43,8 @@ class AddonPolicies:
     """What was assumed or could not be read, by subject."""
 
     def read(self) -> None:
-        """The policies of an add-on remain unevaluated if one of its kinds or its settings cannot be read."""
+        """Reads the policies of each installed add-on. They remain unevaluated, with a note, if one of its kinds or
+        its settings cannot be read."""
         for addon in NETWORK_ADDONS:
             if addon.enforcer is None or not any(map(addon.serves, self.view.cluster.kinds)):
                 continue
@@ -99,6 +103,7 @@ class AddonPolicies:
 
     @cached_property
     def _dividing_networks(self) -> list[tuple[str, ...]]:
+        """The CIDRs in the policies for which it is unknown whether a new pod's address is in them."""
         networks = {
             each.values for each in self._comparisons if each.variable.attribute == "address"
         }

@@ -57,7 +57,10 @@ TOO_MANY = "the policies distinguish too many combinations of labels"
 
 
 class Answer(NamedTuple):
-    """``values`` are those with which a condition is certain to hold. Without them, ``doubts`` say why it still may."""
+    """Whether some pod satisfies a condition.
+
+    ``values`` are those with which a condition is certain to hold. Without them, ``doubts`` say why it still may.
+    """
 
     values: Witness | None = None
     doubts: tuple[str, ...] = ()
@@ -97,6 +100,7 @@ class AddonReachability:
         self._condition = cache(lambda path: path.condition)
 
     def only(self, direction: Direction) -> AddonReachability:
+        """Returns an evaluation in which only the policies of one direction apply."""
         return AddonReachability(self._addons, self._kubernetes, [direction])
 
     def allows(self, source: Workload, target: Workload, protocol: str, port: int) -> bool | None:
@@ -110,6 +114,7 @@ class AddonReachability:
         return None if answer.doubts else answer.values is not None
 
     def between(self, source: TenantPods, target: TenantPods) -> Result:
+        """Returns what the running and the new pods of one tenant reach of another."""
         key = source.name, target.name
         if key not in self._results:
             self._results[key] = self._evaluate(source, target, relabelled=False)
@@ -123,6 +128,8 @@ class AddonReachability:
         return self._evaluate(new_pods, target, relabelled=True).possibly_reached
 
     def _evaluate(self, source: TenantPods, target: TenantPods, *, relabelled: bool) -> Result:
+        """Searches the path from each namespace of the source to each workload of the target. Equal paths are
+        searched once."""
         if target.name not in self._targets:
             self._targets[target.name] = grouped(
                 (self._inbound(workload), workload) for workload in target.workloads
@@ -264,6 +271,7 @@ class AddonReachability:
                     reached.add(port)
 
                 steps = own_path.allowing(values, port)
+                # The first step is the source's egress; the others are at the target.
                 admission, rules = self._admission(for_anybody, port, steps[1:])
                 reason = Reason(tuple(step.why for step in steps), admission, declared)
                 pods = names or (_describe_new_pod(namespace, values),)
@@ -302,16 +310,18 @@ class AddonReachability:
         if all(step.default for step in allowing):
             return "not isolated", []
 
-        wide = []
+        open_to_everybody = []
         for stage in (path.ingress, *path.proxies):
             for step in stage.variants[0]:
                 if step.rule and step.action == "allow" and self._admits_stranger(step.when, port):
-                    wide.append(step.rule)
+                    open_to_everybody.append(step.rule)
 
         at_target = path._replace(egress=_open_stage("Egress"))
         if self._admits_stranger(self._condition(at_target), port):
-            return "everybody", wide
-        return "named", [step.rule for step in allowing if step.rule and step.rule not in wide]
+            return "everybody", open_to_everybody
+        return "named", [
+            step.rule for step in allowing if step.rule and step.rule not in open_to_everybody
+        ]
 
     def _admits_stranger(self, condition: Condition, port: PortRange) -> bool:
         """Whether a new pod can satisfy the condition from a namespace that no policy names."""

@@ -71,6 +71,7 @@ class NetworkAddon:
     flow_relay: FlowRelay | None = None
 
     def serves(self, kind: Kind) -> bool:
+        """Whether a kind belongs to one of the add-on's API groups."""
         return bool(kind.group) and kind.group in {self.group, self.aggregated_group}
 
 

@@ -109,7 +109,7 @@ class AdminPort(Strict):
 
     @property
     def numbers(self) -> PortRange | None:
-        """None for a named port."""
+        """The port or the range of ports; None for a named port."""
         if self.port_number:
             return PortRange(
                 self.port_number.protocol, self.port_number.port, self.port_number.port
@@ -157,6 +157,8 @@ class AdminSpec(Strict):
 
 @dataclass(frozen=True)
 class AdminPolicy:
+    """A parsed admin policy. A ``baseline`` decides only what no NetworkPolicy does."""
+
     name: str
     spec: AdminSpec
     baseline: bool = False

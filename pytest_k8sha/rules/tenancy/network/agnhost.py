@@ -50,6 +50,7 @@ class Lane:
 
     @property
     def done(self) -> bool:
+        """Whether the response is complete, or the request has failed."""
         return self.answered is not None or bool(self.problem)
 
     @property
@@ -63,6 +64,7 @@ class Lane:
         """The HTTP status; 0 without a complete response."""
         if self.answered is None:
             return 0
+        # The response starts with a line such as "HTTP/1.1 200 OK".
         return int(self.raw.split(b" ", 2)[1])
 
     @property
@@ -117,9 +119,10 @@ class Line:
         """Receives until the timeout or until every request has a response. Data that arrived in time is always read,
         even on a busy machine."""
         deadline = clock.Deadline(seconds)
-        over = False
-        while not (over or all(lane.done for lane in self.lanes)):
-            over = deadline.passed
+        is_last_read = False
+        while not (is_last_read or all(lane.done for lane in self.lanes)):
+            # Tested before the read, so that one more read follows the deadline.
+            is_last_read = deadline.passed
             try:
                 self._take(deadline.left)
                 closed = not self._forward.is_open
@@ -181,6 +184,7 @@ class Agent:
             ]
 
     def line(self, lanes: int = LANES) -> Line:
+        """Opens a connection to the agent, for up to ``lanes`` requests."""
         return Line(self.client, self.pod, self.port, lanes)
 
     def get(self, path: str, *, timeout: float) -> str:

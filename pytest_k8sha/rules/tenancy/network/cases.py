@@ -40,7 +40,11 @@ PODS = ("a", "b", "c")
 
 @dataclass
 class PolicyTestBed:
-    """Nine pods in three namespaces, and all connections between them: 81 pairs, TCP and UDP, two ports, 324 cells."""
+    """Nine pods in three namespaces, and all connections between them: 81 pairs, TCP and UDP, two ports, 324 cells.
+
+    ``ground`` holds the probe pods, ``values`` the namespace for each of ``x``, ``y`` and ``z``, ``ways`` the
+    connections, and ``lifted`` their results without policies.
+    """
 
     cluster: Cluster
     ground: ProbePods
@@ -86,5 +90,6 @@ class PolicyTestBed:
                 policies.delete(name_of(policy), policy["metadata"]["namespace"], missing_ok=True)
 
     def clear(self) -> None:
+        """Starts deleting the namespaces."""
         for namespace in self.values.values():
             self.cluster.delete_namespace(namespace, wait=False)

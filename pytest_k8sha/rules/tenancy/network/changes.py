@@ -76,7 +76,7 @@ def await_answers(
 ) -> Step:
     """Waits until every pod answers on both ports or, if ``denied``, only on the allowed one. Two rounds in a row must
     show a denial, because one request can be lost. Raises `Inconclusive` if the last round proves nothing."""
-    confirmed: float | None = None
+    first_denial_at: float | None = None
     while True:
         sent = clock.now() - start
         try:
@@ -84,28 +84,29 @@ def await_answers(
         except Inconclusive:
             if sent > timeout:
                 raise
-            confirmed = None
+            first_denial_at = None
             clock.pause(INTERVAL)
             continue
 
         pending = sorted(node for node, ports in answers.items() if ports != (not denied, True))
-        if not pending and (confirmed is not None or not denied):
-            return Step(name, clock.now() - start if confirmed is None else confirmed)
+        if not pending and (first_denial_at is not None or not denied):
+            return Step(name, clock.now() - start if first_denial_at is None else first_denial_at)
 
-        confirmed = None if pending else sent
+        first_denial_at = None if pending else sent
         if pending and sent > timeout:
             break
         clock.pause(INTERVAL)
 
     # A pod that is down says nothing about a policy.
-    all_down = not any(answers[node][1] for node in pending)
+    pending_answers = [answers[node] for node in pending]
+    all_down = not any(allowed_port for _, allowed_port in pending_answers)
     if all_down and name != ADDRESSES:
         raise Inconclusive(
             f"the pods on {', '.join(pending)} stopped answering on the port that the policy allows"
         )
 
-    attribute = "still answer on a port that it denies" if denied else "do not answer"
-    return Step(name, sent, f"after {sent:.0f} s, the new pods on {', '.join(pending)} {attribute}")
+    symptom = "still answer on a port that it denies" if denied else "do not answer"
+    return Step(name, sent, f"after {sent:.0f} s, the new pods on {', '.join(pending)} {symptom}")
 
 
 @dataclass(frozen=True)
@@ -136,6 +137,8 @@ class NetworkChanges:
             steps = [await_answers(ADDRESSES, probe, denied=False, start=start, timeout=timeout)]
             if not steps[-1].problem:
                 start = clock.now()
+                # The policy is deleted at the end of this block, so the time to lift it starts at the block's last
+                # line.
                 with self._policy(labels):
                     steps.append(
                         await_answers(ENFORCED, probe, denied=True, start=start, timeout=timeout)

@@ -28,12 +28,14 @@ LIFETIME = 1200
 
 @dataclass(frozen=True)
 class ClientPod:
+    """A probe pod in a tenant's own namespace. Get one from `created`."""
+
     tenant: Tenant
     namespace: str
     name: str
 
     def await_running(self) -> None:
-        """Raises `NotEvaluated` when the image cannot start, and `WaitTimeout`."""
+        """Waits until the pod runs. Raises `NotEvaluated` when the image cannot start, and `WaitTimeout`."""
         helper_pods.wait_for(
             self.tenant.cluster,
             [helper_pods.reference(self.name, self.namespace)],
@@ -60,6 +62,7 @@ class ClientPod:
         message = result.stderr.strip()
         if result.code == 0:
             return ProbeResult(Outcome.OPEN)
+        # `agnhost connect` prints TIMEOUT, REFUSED, or "OTHER: " followed by the error.
         if message == "REFUSED" or (
             message.startswith("OTHER: dial") and any(text in message for text in REFUSED)
         ):
@@ -71,6 +74,7 @@ class ClientPod:
 
 
 def are_allowed(tenant: Tenant) -> bool:
+    """Whether the tenant's owner has allowed probe pods in its namespaces."""
     return bool(tenant.order and tenant.order.allowProbes)
 
 
@@ -103,6 +107,7 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 0,
         "activeDeadlineSeconds": LIFETIME,
+        # Nothing sets this condition. The pod is never ready, so a Service that selects it sends it no traffic.
         "readinessGates": [{"conditionType": "k8sha.dev/never-ready"}],
     }
     metadata = {"name": name, "namespace": namespace, "labels": dict(tenant.expects.labels)}

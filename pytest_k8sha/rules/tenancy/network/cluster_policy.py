@@ -36,7 +36,8 @@ def _rule(rule: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _ports(entry: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """A protocol without a port means all of its ports."""
+    """Translates one entry of ``protocols``, such as ``{"tcp": {"destinationPort": {"number": 80}}}``. A protocol
+    without a port means all of its ports."""
     if "destinationNamedPort" in entry:
         return [{"namedPort": entry["destinationNamedPort"]}]
 

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
 @dataclass
 class ClusterView:
-    """``namespaces`` and ``pods`` are those of the tenants. The methods raise `RequestError`."""
+    """Gives an add-on read access to a cluster. ``namespaces`` and ``pods`` are those of the tenants. The methods
+    raise `RequestError`."""
 
     cluster: Cluster
     namespaces: Mapping[str, Object]
@@ -57,7 +58,7 @@ class ClusterView:
         return [obj for obj in config_maps if obj["metadata"]["namespace"] not in self.namespaces]
 
     def account_labels(self, namespace: str, name: str) -> Mapping[str, str] | None:
-        """Returns None if service accounts cannot be listed."""
+        """Returns the labels of a service account; None if service accounts cannot be listed."""
         try:
             accounts = self._in_namespace("ServiceAccount", namespace)
         except RequestError:
@@ -87,14 +88,9 @@ class ClusterView:
         self, end: End, namespace: str, name: str, *, with_ports: bool = False
     ) -> Condition:
         """Returns when an end is a backend of a Service."""
-        spec = next(
-            (
-                obj["spec"]
-                for obj in self._in_namespace("Service", namespace)
-                if name_of(obj) == name
-            ),
-            None,
-        )
+        services = self._in_namespace("Service", namespace)
+        spec = next((obj["spec"] for obj in services if name_of(obj) == name), None)
+        # The backends of default/kubernetes are the API servers, which are not pods of a tenant.
         if spec is None or (namespace, name) == ("default", "kubernetes"):
             return False
         if not spec.get("selector"):
@@ -130,6 +126,7 @@ def containers(pod: Object) -> list[Object]:
 
 
 def declared_ports(pod: Object) -> frozenset[tuple[str, int]]:
+    """Returns the protocol and the number of each ``containerPort`` of a pod."""
     ports = (port for container in containers(pod) for port in container.get("ports") or ())
     return frozenset((port.get("protocol", TCP), port["containerPort"]) for port in ports)
 
@@ -146,10 +143,8 @@ def tcp_ports(text: str) -> Condition:
     ports: list[Condition] = []
     for entry in filter(None, map(str.strip, text.split(","))):
         start, _, end = entry.partition("-")
-        is_valid = start.isdecimal() and (end or start).isdecimal()
-        ports.append(
-            port_range(TCP, int(start), int(end or start))
-            if is_valid
-            else Unknown(f"the port {entry!r}")
-        )
+        if start.isdecimal() and (end or start).isdecimal():
+            ports.append(port_range(TCP, int(start), int(end or start)))
+        else:
+            ports.append(Unknown(f"the port {entry!r}"))
     return any_of(ports)

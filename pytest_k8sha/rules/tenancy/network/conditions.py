@@ -83,6 +83,8 @@ class Unknown(NamedTuple):
 
 
 class Junction(NamedTuple):
+    """Several conditions, joined by *and* or by *or*."""
+
     every: bool
     """Whether all parts must hold, or one."""
     parts: tuple[Condition, ...]
@@ -152,6 +154,7 @@ def assuming(condition: Condition, *, unknown: bool) -> Condition:
 
 
 def atoms(condition: Condition) -> Iterator[Atom]:
+    """Yields the leaves of a condition."""
     if isinstance(condition, Junction):
         for part in condition.parts:
             yield from atoms(part)

@@ -34,6 +34,7 @@ class Stage(NamedTuple):
     enforcers: tuple[str, ...] = ()
 
     def assigned(self, *resolvers: Resolver) -> Stage:
+        """Returns the stage with the facts of the resolvers filled in."""
         variants = tuple(assign_steps(steps, *resolvers) for steps in self.variants)
         return self._replace(variants=variants)
 
@@ -76,6 +77,7 @@ class Path(NamedTuple):
     tunnel: Tunnel | None = None
 
     def assigned(self, *resolvers: Resolver) -> Path:
+        """Returns the path with the facts of the resolvers filled in."""
         proxies = tuple(stage.assigned(*resolvers) for stage in self.proxies)
         tunnel = self.tunnel
         if tunnel:
@@ -97,6 +99,7 @@ class Path(NamedTuple):
 
     @property
     def condition(self) -> Condition:
+        """When a connection passes all stages."""
         return all_of([any_of(self._deliveries()), *(stage.condition for stage in self.proxies)])
 
     def _deliveries(self) -> tuple[Condition, Condition]:
@@ -115,8 +118,8 @@ class Path(NamedTuple):
         """Returns the step of each stage that allows a connection, which must be certain to pass."""
         at_port = on_network = of_port(port.protocol, port.start)
         if self.tunnel:
-            direct = assign(self._deliveries()[0], at_port)
-            if not _holds(direct, values):
+            direct, _ = self._deliveries()
+            if not _holds(assign(direct, at_port), values):
                 on_network = of_port(TCP, self.tunnel.port)
 
         network = [stage.allowing(values, on_network) for stage in (self.egress, self.ingress)]

@@ -1,4 +1,9 @@
-"""The connectivity matrix: for each connection between pods, what the policies specify and what was observed."""
+"""The connectivity matrix: for each connection between pods, what the policies specify and what was observed.
+
+A `Cell` is one connection, a `Promise` what the policies specify for it, and a `ProbeResult` what a probe saw.
+`Table` compares them. Silence alone proves no block, since the server may be down: the same connection must also
+work while the policies are *lifted*, which is its positive control.
+"""
 
 from __future__ import annotations
 
@@ -98,7 +103,9 @@ class Cell:
 
     @property
     def target(self) -> Place:
-        return self.ends[0][0]
+        """The first of the possible backends."""
+        place, _ = self.ends[0]
+        return place
 
     @property
     def placement(self) -> str:
@@ -131,6 +138,8 @@ class ProbeResult:
 
 @dataclass(frozen=True)
 class Promise:
+    """What the policies specify for a connection, and the reasons."""
+
     expected: Expected
     why: tuple[str, ...]
 
@@ -304,22 +313,23 @@ class Table:
 
     def works(self, cell: Cell) -> bool | None:
         """Returns whether the connection works with the policies lifted; None if that was not probed."""
-        before = self.lifted.get(cell)
-        if before and not before.outcome.through and cell in self.unliftable:
+        control = self.lifted.get(cell)
+        if control and not control.outcome.through and cell in self.unliftable:
             sources, servers = self._working_ends
             return cell.source in sources and (cell.host, cell.protocol, cell.port) in servers
-        return before.outcome.through if before else None
+        return control.outcome.through if control else None
 
     @cached_property
     def _working_ends(self) -> tuple[set[Pod], set[tuple[str, str, int]]]:
         """The control of an unliftable connection: its source reaches another server, and its server answers others."""
         working = [cell for cell, result in self.lifted.items() if result.outcome.through]
-        return {cell.source for cell in working}, {
-            (cell.host, cell.protocol, cell.port) for cell in working
-        }
+        sources = {cell.source for cell in working}
+        servers = {(cell.host, cell.protocol, cell.port) for cell in working}
+        return sources, servers
 
     @property
     def differences(self) -> list[Cell]:
+        """The connections that behaved differently from what the policies specify."""
         return [cell for cell in self if self.agrees(cell) is False]
 
     @property
@@ -332,12 +342,13 @@ class Table:
     def unproved(self) -> list[Cell]:
         """The connections that have an expectation but no proof."""
         return [
-            c
-            for c in self
-            if self.agrees(c) is None and self.promises[c].expected is not Expected.UNDEFINED
+            cell
+            for cell in self
+            if self.agrees(cell) is None and self.promises[cell].expected is not Expected.UNDEFINED
         ]
 
     def count(self) -> Counter[str]:
+        """Returns the number of connections that are as promised, different, and not proved."""
         labels = {True: "as promised", False: "different", None: "not proved"}
         return Counter(labels[self.agrees(cell)] for cell in self)
 
@@ -379,10 +390,9 @@ class Table:
             enforced = self.agrees(cell)
             responsible = enforcing_nodes(cell, self.promises[cell])
             if not enforced or len(responsible) == 1:
+                label = "enforced" if enforced else "not enforced"
                 for node in responsible:
-                    counts.setdefault(node, Counter())[
-                        "enforced" if enforced else "not enforced"
-                    ] += 1
+                    counts.setdefault(node, Counter())[label] += 1
         return counts
 
 

@@ -57,7 +57,10 @@ class _Event(NamedTuple):
 
 
 class Scheduling:
-    """Starts from the nodes of ``pods``; the other ``replicas`` are Pending. ``terms`` replace the workload's own."""
+    """Searches for the events after which a pod of one workload stays Pending.
+
+    Starts from the nodes of ``pods``; the other ``replicas`` are Pending. ``terms`` replace the workload's own.
+    """
 
     def __init__(
         self,

@@ -19,8 +19,12 @@ _NAME = "kubernetes.io/metadata.name"
 
 @dataclass(frozen=True)
 class Term:
-    """One constraint or term. ``selector`` is None if it counts no pod of the workload's namespace; ``selects_self``
-    says whether it counts the workload's pods, and ``per_revision`` whether only those of one revision."""
+    """One topology spread constraint or pod anti-affinity term.
+
+    ``hard`` says whether the scheduler enforces it, or only prefers it. ``selector`` is None if it counts no pod of
+    the workload's namespace; ``selects_self`` says whether it counts the workload's pods, and ``per_revision``
+    whether only those of one revision.
+    """
 
     obj: Object
     field: str
@@ -36,6 +40,7 @@ class Term:
 
     @property
     def is_constraint(self) -> bool:
+        """Whether it is a topology spread constraint, and not anti-affinity or a host port."""
         return self.field.startswith(CONSTRAINTS)
 
     @property
@@ -179,7 +184,10 @@ def affinity_selector(workload: Workload, term: Object) -> Object | None:
 
 
 def _may_select_namespace(selector: Object, namespace: str) -> bool:
-    """Of the labels of a namespace only its name is known here, so requirements on other labels count as met."""
+    """Whether a namespaceSelector may match a namespace.
+
+    Of the labels of a namespace only its name is known here, so requirements on other labels count as met.
+    """
     labels = selector.get("matchLabels") or {}
     expressions = selector.get("matchExpressions") or []
     by_name = {

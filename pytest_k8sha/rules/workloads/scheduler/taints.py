@@ -26,7 +26,7 @@ def untolerated(
 
 
 def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
-    """As ``Toleration.ToleratesTaint``: an empty effect or key matches any."""
+    """Whether a toleration matches a taint. As ``Toleration.ToleratesTaint``: an empty effect or key matches any."""
     for field in ("effect", "key"):
         if toleration.get(field) and toleration[field] != taint.get(field):
             return False
