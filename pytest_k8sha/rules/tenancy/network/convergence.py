@@ -1,4 +1,8 @@
-"""Waits until the network enforces the policies, and measures how long that takes."""
+"""Waits until the network enforces the policies, and measures how long that takes.
+
+`settle` probes all connections in rounds until they are stable. `stopwatch` probes one connection many times a
+second, to time a single change.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +36,7 @@ LONGEST = 4 * PROBE_TIMEOUT
 """The maximum seconds to wait for a response. The agent itself times out after five."""
 
 RETRANSMISSION = 0.9
+"""Seconds after which a TCP response may belong to a packet that was sent again; see `retransmitted`."""
 
 TICK = 0.05
 """Seconds between two probes of `stopwatch`."""
@@ -53,6 +58,7 @@ class Settled:
 
     @property
     def kept(self) -> bool:
+        """Whether every connection with an expectation is proved to behave as the policies specify."""
         return not self.table.differences and not self.table.unproved
 
 
@@ -118,7 +124,10 @@ def settle(
 
 
 def _outcomes(table: Table) -> dict[Cell, Outcome]:
-    """OPEN and REACHED count as the same: a change between them is not a change in enforcement."""
+    """Returns the outcomes by which two rounds are compared.
+
+    OPEN and REACHED count as the same: a change between them is not a change in enforcement.
+    """
     outcomes = {}
     for cell, result in table.seen.items():
         outcomes[cell] = Outcome.OPEN if result.outcome.through else result.outcome
@@ -199,18 +208,21 @@ def _has_changed(
 ) -> bool:
     """Returns whether the result is certain: half a second of responses, or of probes that have timed out."""
     if towards is Expected.OPEN:
+        # The last three probes may still be on their way.
         return len(lanes) > 3 and all(answered(lane) for lane in lanes[-10:-3])
-    old = [lane for lane in lanes if now - lane.sent > probe_timeout]
-    return len(old) > 10 and not any(answered(lane) for lane in old[-10:])
+    timed_out = [lane for lane in lanes if now - lane.sent > probe_timeout]
+    return len(timed_out) > 10 and not any(answered(lane) for lane in timed_out[-10:])
 
 
 def answered(lane: Lane) -> bool:
+    """Whether the target of a probe responded."""
     if lane.answered is None or lane.status != 200:
         return False
     try:
-        return bool(dialled(lane.body)[0])
+        responses, _ = dialled(lane.body)
     except ValueError:
         return False
+    return bool(responses)
 
 
 def retransmitted(lane: Lane) -> bool:

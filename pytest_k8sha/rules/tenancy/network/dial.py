@@ -1,4 +1,8 @@
-"""Probes each connection with real packets, and classifies the responses."""
+"""Probes each connection with real packets, and classifies the responses.
+
+Each probe carries a random *nonce*, which the target sends back and logs. The log shows a packet that arrived
+although its response was lost, so that this is not taken for a block.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +40,7 @@ _ECHOED = re.compile(
 """The ``netexec`` log line for a received nonce, with the client's address if logged. Nonces that it sent also appear
 in its log, but in other lines."""
 
+# Errors of the agent's HTTP client that occur only after a TCP connection was established.
 _ANSWERED = ("malformed HTTP", "EOF", "connection reset by peer", "server gave HTTP")
 
 ANY_ANSWER = {Ask.HTTP, Ask.SLOW}
@@ -74,11 +79,8 @@ class ConnectivityProber:
 
         def probe(source: Pod) -> Iterable[tuple[Cell, Lane]]:
             paths = [question(cell, nonces[cell]) for cell in by_source[source]]
-            return zip(
-                by_source[source],
-                Agent(self.client, source, self.control).batch(paths, timeout),
-                strict=True,
-            )
+            agent = Agent(self.client, source, self.control)
+            return zip(by_source[source], agent.batch(paths, timeout), strict=True)
 
         lanes = dict(
             chain.from_iterable(parallel_map(probe, by_source, workers=max(1, len(by_source))))
@@ -136,7 +138,8 @@ class ConnectivityProber:
 
 
 def _mark_unresolved_names(observations: dict[Cell, ProbeResult]) -> None:
-    """A probe by name from a source without DNS proves no block: the resolver's timeout is longer than the batch's."""
+    """Changes BLOCKED to NO_NAME for the probes by name from a source without DNS. They prove no block, because the
+    resolver's timeout is longer than the batch's."""
     without_dns = set()
     for cell, result in observations.items():
         if cell.ask is Ask.DNS and not result.outcome.through:
@@ -160,7 +163,8 @@ def question(cell: Cell, nonce: str) -> str:
 def dns_question(nonce: str, zone: str = "svc.cluster.local") -> bytes:
     """Builds a DNS query for a nonexistent name (RFC 1035, section 4.1). Every response repeats the query."""
     name = b"".join(bytes([len(part)]) + part.encode() for part in [nonce, *zone.split(".")])
-    return b"k8\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + name + b"\x00\x00\x01\x00\x01"
+    header = b"k8\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00"  # the id "k8", recursion desired, one question
+    return header + name + b"\x00\x00\x01\x00\x01"  # the end of the name, type A, class IN
 
 
 def classify(cell: Cell, lane: Lane, nonce: str) -> ProbeResult:

@@ -79,10 +79,10 @@ class Pod:
         return self if ip == self.ip else replace(self, ip=ip)
 
     def same(self, other: Place) -> bool:
-        return isinstance(other, Pod) and (self.namespace.name, self.name) == (
-            other.namespace.name,
-            other.name,
-        )
+        """Whether ``other`` is this pod, at any of its addresses."""
+        if not isinstance(other, Pod):
+            return False
+        return self.namespace.name == other.namespace.name and self.name == other.name
 
     def number(self, name: str, protocol: str) -> set[int]:
         """The numbers of a named port on this pod: none, one, or several if containers differ only by protocol."""
@@ -114,7 +114,7 @@ def namespaces_of(ends: Iterable[Place]) -> list[ObjectRef]:
 
 @dataclass(frozen=True)
 class ServicePort:
-    """``target`` is a number, or the name of a port of the pods behind the service."""
+    """A port of a Service. ``target`` is a number, or the name of a port of the pods behind the service."""
 
     port: int
     target: int | str
@@ -137,12 +137,12 @@ class Service:
         spec = obj["spec"]
         ports = tuple(
             ServicePort(
-                p["port"],
-                p.get("targetPort", p["port"]),
-                p.get("protocol", TCP),
-                p.get("nodePort", 0),
+                port["port"],
+                port.get("targetPort", port["port"]),
+                port.get("protocol", TCP),
+                port.get("nodePort", 0),
             )
-            for p in spec.get("ports") or []
+            for port in spec.get("ports") or []
         )
         meta = obj["metadata"]
         return cls(

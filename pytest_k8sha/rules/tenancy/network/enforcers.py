@@ -22,6 +22,7 @@ MALFORMED = (ValueError, TypeError, KeyError, AttributeError)
 
 
 def unknown_fields(obj: Object, fields: Collection[str], policy: str) -> list[Unknown]:
+    """Returns an `Unknown` for each field of a part of a policy that is not one of the evaluated ``fields``."""
     return [Unknown(f"the field {key} of {policy}") for key in obj if key not in fields]
 
 
@@ -33,6 +34,8 @@ def policy_name(obj: Object) -> str:
 
 
 class Enforcer(ABC):
+    """An add-on whose policies are evaluated. Subclass `NetworkPlugin` or `Mesh`."""
+
     name: str
     assumption: str = ""
     """What was assumed about settings that were not found. The results list it."""
@@ -79,4 +82,4 @@ class Mesh(Enforcer):
 
     @abstractmethod
     def inbound(self, target: Workload) -> InboundProxy | None:
-        """Returns None if the mesh restricts no connection to the workload."""
+        """Returns what the mesh does with connections to a workload; None if it restricts none."""

@@ -129,7 +129,10 @@ def not_isolated(direction: Direction) -> Step:
 
 
 def kind_of_peer(place: Place) -> PeerKind:
-    """A hostNetwork pod counts as its node, which the documentation describes as the most common behaviour."""
+    """Returns whether an end is a pod, a node or external.
+
+    A hostNetwork pod counts as its node, which the documentation describes as the most common behaviour.
+    """
     if isinstance(place, Pod) and not place.host_network:
         return "pod"
     return "node" if place.node else "external"

@@ -60,6 +60,7 @@ def writers(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, str]:
 
 
 def _may_label(rbac: RbacRules, persona: Persona, namespace: str) -> bool:
+    """Whether a persona may create a namespace with any labels, or update this one."""
     for rule in map(Rule.of, rbac.of(persona.user, persona.groups, "")):
         if rule.matches(CREATE) and not rule.names:
             return True

@@ -138,8 +138,10 @@ def _attempts(
     arrived: Mapping[str, tuple[str, str]],
     unread: Mapping[str, str],
 ) -> list[Attempt]:
+    """Returns the result of each container of a client pod that has ended. ``arrived`` has the nonces that the
+    servers logged, and ``unread`` the servers whose log could not be read."""
     attempts = []
-    states = {s["name"]: s.get("state", {}) for s in container_statuses(pod)}
+    states = {status["name"]: status.get("state", {}) for status in container_statuses(pod)}
     for container, (target, protocol, token) in tries.items():
         ended = states.get(container, {}).get("terminated") or {}
         detail = str(ended.get("message") or "").strip()
@@ -253,6 +255,7 @@ def _probe_new_server(
 def _probe_from_each(
     cluster: Cluster, sources: Sequence[Pod], server: Pod
 ) -> list[dict[str, list[tuple[str, Lane]]]]:
+    """Probes a new server from all sources at once. Returns the result of `_probe_until_ready` for each."""
     agents = [Agent(cluster.client, source, CONTROL) for source in sources]
     with ThreadPoolExecutor(len(sources) + 1) as pool:
         ready = pool.submit(_await_server, Agent(cluster.client, server, CONTROL))
@@ -286,13 +289,12 @@ def _probe_until_ready(
                 line.listen_until(due)
                 token = f"n{secrets.token_hex(6)}"
                 if line.room % 2:
-                    sent["TCP"].append(
-                        (token, line.send(dial(ip, CONTROL, "http", f"echo?msg={token}".encode())))
-                    )
+                    protocol = "TCP"
+                    path = dial(ip, CONTROL, "http", f"echo?msg={token}".encode())
                 else:
-                    sent["UDP"].append(
-                        (token, line.send(dial(ip, CONTROL, "udp", f"echo {token}".encode())))
-                    )
+                    protocol = "UDP"
+                    path = dial(ip, CONTROL, "udp", f"echo {token}".encode())
+                sent[protocol].append((token, line.send(path)))
             line.listen(CONNECT_TIMEOUT)
     return sent
 
@@ -316,10 +318,9 @@ def _first_connection(
     if unread or lost or not probes:
         return None, next(iter([*unread.values(), *lost]), "nothing was sent")
 
-    return (
-        False,
-        f"{len(probes)} probes, from {probes[0][1].sent - announced:.2f} s after its address was known",
-    )
+    _, first_probe = probes[0]
+    delay = first_probe.sent - announced
+    return False, f"{len(probes)} probes, from {delay:.2f} s after its address was known"
 
 
 def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:
@@ -334,6 +335,7 @@ def _container(name: str, image: str, args: list[str]) -> dict[str, Any]:
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "args": args,
+        # The last output of a failed attempt, such as TIMEOUT, then appears in the pod's status.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "resources": {
             "requests": {"cpu": "20m", "memory": "16Mi"},
@@ -352,6 +354,7 @@ def _pod(
     delay: int,
 ) -> dict[str, Any]:
     """Builds a pod that never restarts. With ``delay``, an init container waits that many seconds."""
+    # agnhost's logs-generator serves as a sleep.
     waiting = ["logs-generator", "--log-lines-total=2", f"--run-duration={delay}s"]
     spec = {
         "nodeSelector": {"kubernetes.io/hostname": node},

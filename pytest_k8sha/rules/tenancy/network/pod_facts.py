@@ -57,7 +57,10 @@ def _by_family(results: Mapping[int, Condition]) -> Condition:
 
 
 class PodFacts:
-    """``addresses`` are those of all known pods, and stand for the addresses that a new pod could get."""
+    """Builds the resolvers for running and for new pods.
+
+    ``addresses`` are those of all known pods, and stand for the addresses that a new pod could get.
+    """
 
     def __init__(self, view: ClusterView, meshes: Iterable[Mesh], addresses: Iterable[str]) -> None:
         self._view = view
@@ -79,6 +82,7 @@ class PodFacts:
         return resolve
 
     def _compare(self, atom: Comparison, workload: Workload) -> Condition | None:
+        """Resolves a comparison with a workload's service account, address or mesh; None for anything else."""
         pod = workload.pod
         _, attribute, key = atom.variable
         if attribute == "account":

@@ -30,6 +30,7 @@ API_VERSION = f"{GROUP}/v1"
 NAME_LABEL = "kubernetes.io/metadata.name"
 """The API server sets this label on every namespace."""
 
+# Matches "http" and "grpc-2": at most 15 characters, with a letter, and no hyphen at either end.
 _PORT_NAME = re.compile(r"(?=.*[a-z])[a-z0-9]([a-z0-9-]{0,13}[a-z0-9])?")
 
 
@@ -100,12 +101,13 @@ class Selector(Strict):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         match_labels = self.match_labels or {}
-        return match_labels.items() <= labels.items() and all(
-            e.holds(labels) for e in self.match_expressions or []
-        )
+        if not match_labels.items() <= labels.items():
+            return False
+        return all(expression.holds(labels) for expression in self.match_expressions or [])
 
     @property
     def keys(self) -> set[str]:
+        """The label keys that it tests."""
         return {
             *(self.match_labels or {}),
             *(expression.key for expression in self.match_expressions or []),
@@ -113,6 +115,7 @@ class Selector(Strict):
 
     @property
     def everything(self) -> bool:
+        """Whether it is empty, and so matches all objects."""
         return not self.match_labels and not self.match_expressions
 
     @property
@@ -152,7 +155,7 @@ class IPBlock(Strict):
         return network.prefixlen >= (8 if network.version == 4 else 7)
 
     def holds(self, ip: str) -> bool:
-        """An address of the other family is never inside."""
+        """Whether an address is in the CIDR, and in no exception. An address of the other family is never inside."""
         address = ip_address(ip)
         excepted = (address in ip_network(text, strict=False) for text in self.except_ or [])
         return address in ip_network(self.cidr, strict=False) and not any(excepted)
@@ -308,18 +311,21 @@ def load(
                 problems.append(FileProblem(str(path), 0, "", message))
                 continue
 
-            listed = str(document.get("kind", "")).endswith("List") and isinstance(
-                document.get("items"), list
-            )
-            for obj in document["items"] if listed else [document]:
+            has_list_kind = str(document.get("kind", "")).endswith("List")
+            is_list = has_list_kind and isinstance(document.get("items"), list)
+            objects = document["items"] if is_list else [document]
+            for obj in objects:
                 if (
-                    isinstance(obj, dict)
-                    and obj.get("kind") == "NetworkPolicy"
-                    and not _is_custom(obj)
+                    not isinstance(obj, dict)
+                    or obj.get("kind") != "NetworkPolicy"
+                    or _is_custom(obj)
                 ):
-                    filled = obj if values is None else manifests.substitute(obj, values)
-                    policy = read(filled, lines, str(path), namespace, problems, source=obj)
-                    policies += [policy] if policy else []
+                    continue
+
+                filled = obj if values is None else manifests.substitute(obj, values)
+                policy = read(filled, lines, str(path), namespace, problems, source=obj)
+                if policy:
+                    policies.append(policy)
 
     if problems:
         raise FileProblems(problems)
@@ -327,7 +333,8 @@ def load(
 
 
 def _is_custom(obj: Mapping[str, Any]) -> bool:
-    """Network plugins have kinds named NetworkPolicy too. A misspelt group of Kubernetes is reported by `read`."""
+    """Whether an object named NetworkPolicy is of a network plugin's API group. A misspelt group of Kubernetes is
+    not, so that `read` reports it."""
     group = group_of(obj)
     return "." in group and ".k8s" not in group
 
@@ -343,7 +350,7 @@ def read(
 ) -> Policy | None:
     """Parses one object. If it is invalid, appends the errors to ``problems`` and returns None. ``source`` is the
     object before substitution, to which ``lines`` refer."""
-    before = len(problems)
+    earlier_problems = len(problems)
     document = obj if source is None else source
     meta = obj.get("metadata")
     meta = meta if isinstance(meta, dict) else {}
@@ -376,7 +383,7 @@ def read(
             message = message.replace("Extra inputs are not permitted", "is not known")
             problems.append(FileProblem(path, line, ".".join(map(str, ("spec", *field))), message))
 
-    if spec is None or len(problems) > before:
+    if spec is None or len(problems) > earlier_problems:
         return None
 
     return Policy(name=meta["name"], namespace=meta.get("namespace") or namespace, spec=spec)

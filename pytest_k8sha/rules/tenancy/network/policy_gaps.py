@@ -141,17 +141,17 @@ def with_admin_rules(
 ) -> list[RuleRequirement]:
     """Adds the pod labels and ports that admin policies ask for to ``doors``, the result of `rule_requirements`."""
     allowing = list(doors)
-    steering = []
+    passing_or_denying = []
     for rule, requirement in _admin_requirements(admin, endpoint, other, direction):
         labels, peer_labels, _ = requirement
         if rule.action == "Allow":
             allowing.append(requirement)
         elif labels or peer_labels or rule.action == "Pass":
-            steering.append(requirement)
+            passing_or_denying.append(requirement)
 
     # A label that matches a Pass rule or avoids a Deny rule opens nothing by itself, so it is combined with each of the
     # other requirements.
-    combined = [_combine(first, second) for second, first in product(steering, allowing)]
+    combined = [_combine(first, second) for second, first in product(passing_or_denying, allowing)]
     return _unique(allowing + combined, keep_last=True)
 
 
@@ -236,7 +236,9 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
 
     # The selectors at the two ends of a connection may agree only in later values of several labels.
     choices = {
-        e.key: e.values for e in expressions if e.operator == "In" and e.values and e.values[1:]
+        each.key: each.values
+        for each in expressions
+        if each.operator == "In" and each.values and each.values[1:]
     }
     if len(choices) > 1:
         for values in product(*choices.values()):

@@ -36,6 +36,7 @@ DEFAULT_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 
 LABEL = "k8sha.dev/probe"
 CONTROL = 8080
+"""The port on which the agent of a probe pod takes requests."""
 PORTS = (8080, 8081)
 SCTP_PORT = 8082
 MIN_PROBES = 2
@@ -69,7 +70,7 @@ class Site:
 
 
 def image_of(cluster: Cluster) -> str:
-    """The probe image: the provider's option ``probe-image``, else ``K8SHA_PROBE_IMAGE``, else the published one."""
+    """The probe image: ``K8SHA_PROBE_IMAGE``, else the provider's option ``probe-image``, else the published one."""
     options = cluster.state.options
     image = options.get("probe_image") or options.get("probe-image")
     return Settings.from_environment().probe_image or str(image or DEFAULT_IMAGE)
@@ -108,6 +109,7 @@ def _require_nodes(cluster: Cluster, nodes: Sequence[Address]) -> list[Address]:
 
 
 def address_of(node: Mapping[str, Any]) -> Address:
+    """Returns the first InternalIP of a node."""
     name = name_of(node)
     addresses = node.get("status", {}).get("addresses") or []
     ip = next((a["address"] for a in addresses if a["type"] == "InternalIP"), "")
@@ -135,6 +137,7 @@ class ProbePods:
 
     @property
     def every(self) -> list[Pod]:
+        """The probe pods of all namespaces, without the hostNetwork pods and the SCTP servers."""
         return [pod for pods in self.pods.values() for pod in pods]
 
     def servers(self) -> list[Server]:
@@ -147,6 +150,7 @@ class ProbePods:
         return servers + [Server(pod, "sctp") for pod in self.sctp]
 
     def eyes(self) -> ConnectivityProber:
+        """Returns a prober that sends from these pods, and reads their logs."""
         return ConnectivityProber(self.cluster.client, self.servers(), control=CONTROL)
 
     def before(self, pod: Pod) -> tuple[Service, ...]:
@@ -205,8 +209,8 @@ def prepare(
                 service = Service.of(service_api.create(manifest, site.namespace))
                 services.setdefault(site.namespace, []).append(service)
 
-    first = secrets.choice(HOST_PORTS)
-    outer = tuple(dict.fromkeys((first, first + 1, *host_ports)))
+    first_host_port = secrets.choice(HOST_PORTS)
+    outer = tuple(dict.fromkeys((first_host_port, first_host_port + 1, *host_ports)))
     if host_site:
         for number, node in enumerate(nodes):
             manifest = host_pod_of(f"{mark}-host-{number}", {LABEL: mark}, node.node, image, outer)
@@ -270,11 +274,15 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
 
 
 def _sctp_error(agent: Agent) -> str:
-    """Returns the agent's error. One that is not listening yet also refuses, which says nothing about the kernel."""
+    """Returns the error of an SCTP connection to a closed port in the agent's own pod.
+
+    It first waits for the agent: one that is not listening yet also refuses, which says nothing about the kernel.
+    """
     unanswered = dial("127.0.0.1", 9, "sctp", b"echo")
     goal = "the agent tries an SCTP connection"
     response = eventually(lambda: agent.get(unanswered, timeout=10.0), what=goal, timeout=ANSWERS)
-    return "; ".join(dialled(response)[1])
+    _, errors = dialled(response)
+    return "; ".join(errors)
 
 
 def _sctp_container(image: str) -> dict[str, Any]:
@@ -286,6 +294,8 @@ def _sctp_container(image: str) -> dict[str, Any]:
 def _await(
     cluster: Cluster, mark: str, namespaces: Collection[str], count: int, image: str
 ) -> list[dict[str, Any]]:
+    """Waits until ``count`` pods with this mark are ready, and returns them sorted by name. Raises `NotEvaluated`."""
+
     def not_ready(error: WaitTimeout, latest: list[dict[str, Any]]) -> NotEvaluated:
         pending = [pod for pod in latest if not is_ready(pod)]
         waiting = [
@@ -401,6 +411,7 @@ def host_pod_of(
 
 
 def _service_of(name: str, selector: Mapping[str, str], *, node_port: bool) -> dict[str, Any]:
+    """Builds the Service of one probe pod. Its ports 80 and 81 lead to `PORTS`."""
     ports = [
         {
             "name": f"{protocol.lower()}-{port}",

@@ -96,6 +96,7 @@ class Opening:
 
     @property
     def port(self) -> str:
+        """The ``ports`` as text."""
         return in_words(self.ports)
 
 
@@ -109,6 +110,7 @@ class Result:
 
     @property
     def possibly_reached(self) -> set[Workload]:
+        """The workloads that are open to more than declared visitors, or may be."""
         undeclared = {opening.target for opening in self.openings if not opening.declared}
         return {*self.doubts, *undeclared}
 
@@ -168,6 +170,7 @@ class Reachability:
         return _evaluate_each_family(self._evaluator, source, target, port)
 
     def between(self, source: TenantPods, target: TenantPods) -> Result:
+        """Returns what the running and the new pods of one tenant reach of another."""
         return Result(list(self.openings(source, target)))
 
     def after_relabelling(

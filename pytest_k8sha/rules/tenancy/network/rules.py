@@ -57,9 +57,9 @@ class Rules:
             try:
                 rules.policies.append(written.of(obj))
             except FileProblems as error:
-                home = obj["metadata"]["namespace"]
-                name = f"NetworkPolicy {home}/{name_of(obj)}"
-                rules.unevaluated.append(Unevaluated(_unparsed(name, error), home))
+                policy_namespace = obj["metadata"]["namespace"]
+                name = f"NetworkPolicy {policy_namespace}/{name_of(obj)}"
+                rules.unevaluated.append(Unevaluated(_unparsed(name, error), policy_namespace))
         return rules
 
     def add_admin(self, obj: Mapping[str, Any]) -> None:
@@ -159,6 +159,7 @@ class Rules:
 
     @cached_property
     def _applying(self) -> dict[tuple[Namespace, Direction], list[Unevaluated]]:
+        """The cache of `unevaluated_in`."""
         return {}
 
     @cached_property
@@ -171,6 +172,7 @@ def _is_admin(kind: Kind) -> bool:
 
 
 def _other_kinds(cluster: Cluster) -> Rules:
+    """Reads all policies that are not NetworkPolicies of Kubernetes: admin policies, and those of add-ons."""
     overruling = unevaluated.read(
         cluster, lambda kind: kind.group == written.GROUP or _is_admin(kind)
     )
@@ -185,6 +187,7 @@ def _other_kinds(cluster: Cluster) -> Rules:
 
 
 def _has_unmodelled_peers(spec: Mapping[str, Any]) -> bool:
+    """Whether an admin policy has egress peers by domain name or by node label, which are not evaluated."""
     for rule in spec.get("egress") or []:
         if any(peer.get("domainNames") or peer.get("nodes") for peer in rule.get("to") or []):
             return True
@@ -196,6 +199,7 @@ def _unparsed(name: str, error: FileProblems) -> str:
 
 
 def _subject_namespaces(spec: Mapping[str, Any]) -> Selector | None:
+    """Returns the namespaces that an admin policy applies to; None, meaning all, if its subject is invalid."""
     try:
         return Subject.model_validate(spec.get("subject")).namespace_selector
     except ValidationError:

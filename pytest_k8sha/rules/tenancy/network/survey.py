@@ -78,7 +78,11 @@ OUTSIDERS = 2
 
 @dataclass
 class Survey:
-    """The results of a survey. ``owner`` maps a namespace to its tenant; the outsiders' namespace has none."""
+    """The results of a survey.
+
+    ``ground`` holds the probe pods. ``owner`` maps a namespace to its tenant, and ``outside`` is the namespace that
+    has none. ``lifted`` is the last round with the policies lifted, and ``settled`` the last with them enforced.
+    """
 
     ground: ProbePods
     rules: Rules
@@ -102,6 +106,7 @@ class Survey:
         return _owner(self.owner, endpoint)
 
     def to(self, *addresses: Address) -> list[Cell]:
+        """Returns the probed connections to these addresses."""
         targets = set(addresses)
         return [cell for cell in self.table if cell.target in targets]
 
@@ -172,6 +177,7 @@ def survey(
 def _start_probes(
     cluster: Cluster, tenants: Sequence[Tenant], visitors: Mapping[str, Visitor], outside: str
 ) -> ProbePods:
+    """Starts probe pods in the main namespace of each tenant, in those of the visitors, and in ``outside``."""
     sites = []
     host_ports = []
     for tenant in tenants:
@@ -188,7 +194,7 @@ def _start_probes(
 
 
 def _is_selected(cell: Cell, owner: Mapping[str, str], between: Callable[[str, str], bool]) -> bool:
-    """``between`` decides only about connections from one tenant to another."""
+    """Whether a connection is to be probed. ``between`` decides only about connections from one tenant to another."""
     source = _owner(owner, cell.source)
     target = _owner(owner, cell.target)
     if source and target and source != target:
@@ -227,9 +233,11 @@ def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
         by_admin = rules.admin and expected is Expected.BLOCKED
         return bool(by_admin or rules.overruling(cell.source, cell.target, allowed=True))
 
-    return frozenset(
-        c for c, p in lifted.promises.items() if c.ask is Ask.ECHO and may_be_denied(c, p.expected)
-    )
+    denied = []
+    for cell, promise in lifted.promises.items():
+        if cell.ask is Ask.ECHO and may_be_denied(cell, promise.expected):
+            denied.append(cell)
+    return frozenset(denied)
 
 
 def _owner(owner: Mapping[str, str], endpoint: Any) -> str:
@@ -333,16 +341,16 @@ def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
                 Listener(address, ((TCP, ETCD),), ask=Ask.HTTP, what=f"etcd on {address.node}")
             )
 
-    connections = cells(sources, listeners) + metadata_service(cluster, sources)
-    return (
-        connections
-        + api_server(cluster, sources, [*map(address_of, nodes)])
-        + dns_connections(cluster, sources)
-    )
+    connections = cells(sources, listeners)
+    connections += metadata_service(cluster, sources)
+    connections += api_server(cluster, sources, [address_of(node) for node in nodes])
+    connections += dns_connections(cluster, sources)
+    return connections
 
 
 def metadata_service(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
-    """Returns the address from the cluster's spec, or its default; none if that is `NOWHERE`."""
+    """Lists the connections to the metadata service, whose address is in the cluster's spec; none if that is
+    `NOWHERE`."""
     if cluster.metadata_service == NOWHERE:
         return []
     address = Address(cluster.metadata_service, METADATA)
@@ -372,19 +380,19 @@ def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UD
     nothing else. The server reads it as the start of a long query and closes the connection after a few seconds, which
     proves that it was established."""
     services = cluster.resource("v1", "Service").list("kube-system", labels="k8s-app=kube-dns")
-    space = Namespace.of(cluster.resource("v1", "Namespace").get("kube-system"))
+    kube_system = Namespace.of(cluster.resource("v1", "Namespace").get("kube-system"))
     connections: list[Cell] = []
     for service in map(Service.of, services):
         labels = ",".join(f"{k}={v}" for k, v in service.selector.items())
         listed = cluster.resource("v1", "Pod").list("kube-system", labels=labels)
-        pods = [Pod.of(pod, space) for pod in listed if pod.get("status", {}).get("podIP")]
+        pods = [Pod.of(pod, kube_system) for pod in listed if pod.get("status", {}).get("podIP")]
         ends = tuple(service.backends(protocol, 53, pods))
         if ends:
             ask = Ask.DNS if protocol == UDP else Ask.SLOW
             title = "the cluster's name server"
             connections += [
-                Cell(s, Route.SERVICE_IP, protocol, service.cluster_ip, 53, ends, ask, title)
-                for s in sources
+                Cell(source, Route.SERVICE_IP, protocol, service.cluster_ip, 53, ends, ask, title)
+                for source in sources
             ]
     return connections
 

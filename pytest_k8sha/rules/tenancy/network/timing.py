@@ -170,6 +170,7 @@ def decisive_connection(
 
 
 def _can_time(cell: Cell) -> bool:
+    """Whether a connection goes straight to a probe pod, or is a DNS query over UDP."""
     return cell.ask is Ask.DNS or (cell.route is Route.POD_IP and cell.ask is Ask.ECHO)
 
 
@@ -179,6 +180,7 @@ def _touches(cell: Cell, namespace: str) -> bool:
 
 
 def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:
+    """Deletes a policy and creates it again, and times both changes on one connection."""
     policies = survey.ground.cluster.resource(written.API_VERSION, "NetworkPolicy")
     agent = Agent(survey.ground.cluster.client, connection.source, CONTROL)
     probe_timeout = probe_timeout_after(survey.lifted.table.seen)
@@ -204,6 +206,7 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
         try:
             removed = watch(lambda: policies.delete(policy.name, policy.namespace), _other(towards))
         finally:
+            # Also after an error, so that the tenant gets its policy back.
             recreated = watch(lambda: policies.create(body, policy.namespace), towards)
     except RequestError as error:
         return PolicyTiming(

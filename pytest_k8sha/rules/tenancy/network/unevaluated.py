@@ -48,7 +48,8 @@ def names(policies: Iterable[Unevaluated]) -> str:
 
 
 def _effect(kind: Kind) -> PolicyEffect | None:
-    """Returns None if a kind does not affect traffic. An undeclared kind named *NetworkPolicy can affect anything."""
+    """Returns the traffic that a kind can affect; None if it affects none. An undeclared kind named *NetworkPolicy
+    can affect anything."""
     for addon in NETWORK_ADDONS:
         if addon.serves(kind) and kind.kind in addon.kinds:
             return addon.kinds[kind.kind]
@@ -71,7 +72,9 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
     }
     for kind in sorted(cluster.kinds, key=lambda kind: kind.group):
         effect = _effect(kind)
-        key = crd_groups.get(kind.group, kind.group), kind.kind
+        # An aggregated API serves the same objects as the CRDs, so only one of the two is read.
+        crd_group = crd_groups.get(kind.group, kind.group)
+        key = crd_group, kind.kind
         if effect is None or evaluated(kind) or "list" not in kind.verbs or key in read_kinds:
             continue
 
@@ -88,11 +91,12 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
 
         read_kinds.add(key)
         policies += [
-            replace(_policy(kind, effect, obj), group=key[0])
+            replace(_policy(kind, effect, obj), group=crd_group)
             for obj in objects
             if effect.enforced(obj)
         ]
 
+    # Discovery lists no kinds for an aggregated API server that is down, although its policies may exist.
     for aggregated, crd_group in crd_groups.items():
         is_down = any(
             version.startswith(f"{aggregated}/") for version in cluster.client.discovery.unavailable

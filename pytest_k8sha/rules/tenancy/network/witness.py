@@ -65,6 +65,8 @@ def find(condition: Condition) -> Witness | None:
 
 
 def substitute(condition: Condition, values: Witness, *, others_absent: bool = False) -> Condition:
+    """Fills values into a condition. With ``others_absent``, all other variables count as absent."""
+
     def resolve(atom: Atom) -> bool | None:
         if isinstance(atom, Comparison) and (others_absent or atom.variable in values):
             return atom.holds(values.get(atom.variable))
@@ -74,7 +76,7 @@ def substitute(condition: Condition, values: Witness, *, others_absent: bool = F
 
 
 def _next_variable(condition: Condition) -> Variable:
-    """Chooses from the shortest part, which is the first to show a contradiction."""
+    """Returns the variable to try next: one of the shortest part, which is the first to show a contradiction."""
     while isinstance(condition, Junction):
         condition = min(
             condition.parts, key=lambda part: len(part.parts) if isinstance(part, Junction) else 0
