@@ -30,7 +30,7 @@ def store_of(control_plane: Object) -> str:
 
 
 def find_store(scope: Scope, name: str) -> Object | None:
-    """Ignores the namespace, which the linter assigns to every custom resource."""
+    """Returns the DataStore of this name. Ignores the namespace, which the linter assigns to every custom resource."""
     return next((store for store in scope.objects(*DATA_STORE) if name_of(store) == name), None)
 
 
@@ -88,6 +88,7 @@ def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(NOT_CONFINED, kinds=[DATA_STORE])
 def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
+    """Reports a password or a private key that is written into the DataStore itself."""
     keys = (
         "basicAuth.password",
         "tlsConfig.certificateAuthority.privateKey",
@@ -110,6 +111,7 @@ def _redundancy(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, kinds=[CONTROL_PLANE])
 def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
+    """Reports overlapping pod and Service ranges, and a DNS address outside the Service range."""
     profile = value_at(control_plane, "spec.networkProfile") or {}
     location = at(control_plane, "spec.networkProfile")
     pods = profile.get("podCidrs") or [profile.get("podCidr") or "10.244.0.0/16"]
@@ -124,7 +126,9 @@ def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, kinds=[DATA_STORE])
 def _store(store: Object, _: Scope) -> Iterator[Finding]:
+    """Reports a DataStore that Kamaji cannot use."""
     endpoints = value_at(store, "spec.endpoints") or []
+    # Matches "etcd-0.etcd:2379" and "[fd00::1]:2379".
     if not all(re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in endpoints):
         message = "an endpoint is not HOST:PORT"
         remedy = "write each endpoint with a port and without a scheme"

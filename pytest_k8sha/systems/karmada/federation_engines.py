@@ -39,8 +39,11 @@ class Karmada(HubEngine):
         return self.hub.resource("work.karmada.io/v1alpha2", "ResourceBinding").list(self.namespace)
 
     def require(self, feature: Feature) -> None:
+        if feature != "discovery":
+            return
+
         kinds = [f"kind:{plural}.{SERVICES}" for plural in ("serviceexports", "serviceimports")]
-        for name in self.members() if feature == "discovery" else ():
+        for name in self.members():
             if self.clusters[name].capabilities.missing(kinds):
                 remedy = "propagate the two CRDs from the hub with a ClusterPropagationPolicy"
                 raise NotEvaluated(
@@ -53,7 +56,10 @@ class Karmada(HubEngine):
         ]
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
-        """The policies come first, so that no cluster gets an object without its overrides."""
+        """Returns the objects with their policies, and an export and an import for a Service that others use.
+
+        The policies come first, so that no cluster gets an object without its overrides.
+        """
         manifests = []
         for obj in objects:
             manifests += [
@@ -87,6 +93,8 @@ class Karmada(HubEngine):
         return {"clusterNames": [self.id_of(cluster) for cluster in clusters]}
 
     def _policy(self, obj: Object, clusters: Sequence[str], placement: Placement) -> Object:
+        """Returns the PropagationPolicy that copies an object to ``clusters``, or divides a Deployment by the
+        weights."""
         scheduling: Object = {"replicaSchedulingType": "Duplicated"}
         if placement.weights and obj["kind"] == "Deployment":
             weights = [
@@ -115,6 +123,7 @@ class Karmada(HubEngine):
         )
 
     def _overrides(self, obj: Object, placement: Placement) -> list[Object]:
+        """Returns the OverridePolicy of an object, or nothing if it is the same in all clusters."""
         rules = []
         for cluster in placement.clusters:
             patch = placement.patch(obj, cluster)

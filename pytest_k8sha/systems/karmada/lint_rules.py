@@ -43,6 +43,8 @@ def named_clusters(policy: Object) -> set[str] | None:
 
 
 def is_divided(policy: Object) -> bool:
+    """Whether a policy divides the replicas among its clusters. Without replicaScheduling, each cluster runs them
+    all."""
     scheduling = value_at(policy, "spec.placement.replicaScheduling")
     return (
         scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
@@ -53,6 +55,8 @@ def is_divided(policy: Object) -> bool:
     NOT_PLACED, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in PROPAGATION]
 )
 def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
+    """Yields the mistakes of a propagation policy: what the webhook rejects, and what prevents placement or
+    failover."""
     at = FieldPath(policy, ("spec", "placement"))
     names = named_clusters(policy)
     for code, path, message, remedy in _rejected(policy):
@@ -61,6 +65,7 @@ def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
         )
 
     constraints = value_at(policy, "spec.placement.spreadConstraints") or []
+    # Each group, such as a region or a zone, needs at least one cluster.
     needed = max(
         (c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")), default=1
     )
@@ -131,6 +136,7 @@ def _rejected(policy: Object) -> Iterator[tuple[str, tuple[str | int, ...], str,
 
 
 def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[Finding]:
+    """Yields the static weights that Karmada ignores. ``names`` is the result of `named_clusters`."""
     scheduling = value_at(policy, "spec.placement.replicaScheduling") or {}
     weights = value_at(scheduling, "weightPreference.staticWeightList") or []
     if weights and (
@@ -182,6 +188,7 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     kinds=[(POLICY, "OverridePolicy"), (POLICY, "ClusterOverridePolicy")],
 )
 def override(policy: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes of an override policy, alone and against the policy that propagates its objects."""
     spec = policy["spec"]
     at = FieldPath(policy, ("spec", "overrideRules"))
     if spec.get("overrideRules") and (spec.get("targetCluster") or spec.get("overriders")):
@@ -193,7 +200,10 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
         )
 
     sources = _propagated_by(policy, scope)
-    for index, rule in enumerate(spec.get("overrideRules") or [] if len(sources) == 1 else []):
+    if len(sources) != 1:
+        return  # which policy propagates the objects is not known
+
+    for index, rule in enumerate(spec.get("overrideRules") or []):
         source = name_of(sources[0])
         names = named_clusters(sources[0])
         targets = set(value_at(rule, "targetCluster.clusterNames") or [])
@@ -216,6 +226,7 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(NO_FAILOVER, kinds=[(POLICY, "ClusterTaintPolicy")])
 def taints(policy: Object, _: Scope) -> Iterator[Finding]:
+    """Reports a ClusterTaintPolicy that never adds its taint, or never removes it."""
     spec = policy["spec"]
     at = FieldPath(policy, ("spec",))
     if not spec.get("addOnConditions"):

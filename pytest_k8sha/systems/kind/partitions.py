@@ -18,6 +18,7 @@ CONNECT_TIMEOUT = 2
 """Seconds after which a connection counts as dropped."""
 
 _NO_POD = 44
+"""The exit code of `_ENTER` if the pod has no sandbox on the node."""
 
 _ENTER = f"""
 enter=
@@ -35,6 +36,7 @@ shift
 """
 """Finds the pod's sandbox, which keeps its network namespace while its containers restart."""
 
+# Defines `remove`, which deletes the chain. Its arguments are the command that enters a network namespace.
 _REMOVE = f"""
 remove() {{
   for tool in iptables ip6tables; do
@@ -46,6 +48,7 @@ remove() {{
 }}
 """
 
+# Tries pairs of address and port at the same time, and prints those that answer. A refusal is an answer too.
 _CONNECT = f"""
 while [ $# -gt 0 ]; do
   (
@@ -65,7 +68,10 @@ getent ahosts "${server%:*}" | awk -v port="${server##*:}" '$2 == "STREAM" { pri
 
 
 class Partitions:
-    """Implements `pytest_k8sha.clusters.providers.base.SupportsPartitions`."""
+    """Cuts and restores connections (see `pytest_k8sha.clusters.providers.base.SupportsPartitions`).
+
+    In each method, ``pod`` is the UID of a pod on ``node``, or empty for the node itself.
+    """
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
@@ -113,6 +119,8 @@ class Partitions:
         stdin: bytes | None = None,
         missing_ok: bool = False,
     ) -> str:
+        """Runs a script on the node, in which ``$enter`` prefixes a command to run it in the pod's network
+        namespace."""
         command = ("bash", "-c", _ENTER + script, "k8sha", pod, *arguments)
         done = self._engine.execute(node, *command, stdin=stdin, check=False)
         if done.code == _NO_POD and not missing_ok:
@@ -129,7 +137,7 @@ def rules(addresses: Sequence[Address]) -> str:
     translation, so established connections are cut too."""
     lines = ["*raw", f":{CHAIN} - [0:0]", f"-I PREROUTING -j {CHAIN}", f"-I OUTPUT -j {CHAIN}"]
     for address in addresses:
-        for side in "sd":
+        for side in ("s", "d"):  # source and destination
             port = f" -p tcp --{side}port {address.port:d}" if address.only_port else ""
             lines.append(f"-A {CHAIN} -{side} {ip_address(address.ip)}{port} -j DROP")
 

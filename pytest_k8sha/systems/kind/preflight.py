@@ -129,14 +129,17 @@ def _disk(root: str) -> list[Prerequisite]:
 def _inotify(folder: Path = _INOTIFY_FOLDER) -> list[Prerequisite]:
     """Below these limits the first cluster usually starts, and the second or fourth does not."""
     needs = []
-    for name, minimum in INOTIFY.items() if sys.platform.startswith("linux") else ():
-        try:
-            value = int((folder / name).read_text())
-        except (OSError, ValueError):
-            continue
+    if sys.platform.startswith("linux"):
+        for name, minimum in INOTIFY.items():
+            try:
+                value = int((folder / name).read_text())
+            except (OSError, ValueError):
+                continue
 
-        remedy = commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
-        needs.append(
-            Prerequisite(f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False)
-        )
+            remedy = commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
+            needs.append(
+                Prerequisite(
+                    f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False
+                )
+            )
     return needs

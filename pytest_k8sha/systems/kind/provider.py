@@ -1,4 +1,9 @@
-"""The `kind` provider: creates a kind cluster, or uses an existing one."""
+"""The `kind` provider: creates a kind cluster, or uses an existing one.
+
+Each cluster has a folder (``place``). `MARK_FILE` is written there before `kind create` runs, and the state file
+after the cluster is ready. A folder with only the first belongs to a partial cluster, whose creation was
+interrupted. An existing cluster (``kind:NAME``) gets no mark, so it is never deleted.
+"""
 
 from __future__ import annotations
 
@@ -49,17 +54,18 @@ if TYPE_CHECKING:
 MARK_FILE = "kind.json"
 """Written, and synced to the disk, before a cluster is made: what `delete` may remove."""
 
-_NAME_PART = 24
+_MAX_NAME_LENGTH = 24
 """A node's name is a host name: 63 characters with what kind and this provider add."""
 
 _RACES = ("failed to lock config file", "port is already allocated", "address already in use")
 """Errors after which `kind create` is retried: a locked kubeconfig, which kind does not wait for, and an API server
 port that was taken between its lookup and its use."""
-_TRIES = 2
+_CREATE_TRIES = 2
 
 _DELETE_TRIES = 2
 _STRAY_GRACE = 5.0
-_EXPORT = 60.0
+"""Seconds that a process left over from an interrupted creation gets to exit."""
+_LOG_EXPORT_TIMEOUT = 60.0
 
 
 class KindProvider(Provider):
@@ -97,8 +103,8 @@ class KindProvider(Provider):
         Raises `EnvironmentFailure` when containers remain.
         """
         folder = Path(state.place)
-        mark = None  # which cluster was, or was about to be, made in this folder
-        # The write did not complete, so nothing was created yet.
+        mark = None
+        # If the mark is missing or incomplete, `kind create` has not run.
         with contextlib.suppress(OSError, ValueError):
             mark = json.loads((folder / MARK_FILE).read_text())
 
@@ -151,10 +157,11 @@ class KindProvider(Provider):
         # Where the engine does not answer, there is what was fetched before.
         with contextlib.suppress(K8shaError):
             if not logs.fresh and self.alive(state):
-                logs.export(Kind(_engine(state)), timeout=_EXPORT)
+                logs.export(Kind(_engine(state)), timeout=_LOG_EXPORT_TIMEOUT)
         return logs.files()
 
     def faults(self, state: ClusterState) -> Faults | None:
+        """Returns the faults that act on the cluster's node containers."""
         return KindFaults(_engine(state), _cluster(state))
 
     def dial(self, state: ClusterState, address: str, port: int) -> tuple[str, int]:
@@ -176,6 +183,7 @@ class KindProvider(Provider):
     def connect(
         self, state: ClusterState, nodes: Sequence[Object], other_nodes: Sequence[Object]
     ) -> None:
+        """Adds the routes between the nodes of two clusters."""
         routes.connect(_engine(state).name, nodes, other_nodes)
 
     def ensure_image(self, state: ClusterState, image: str = "") -> list[str]:
@@ -203,6 +211,7 @@ class KindProvider(Provider):
         return Images(Kind(_engine(state)), _cluster(state))
 
     def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
+        """Uses a cluster that already exists, and copies its kubeconfig into the folder."""
         if cluster not in engine.clusters():
             raise UsageError(
                 f"{engine.name} has no such kind cluster", value=cluster, allowed=engine.clusters()
@@ -217,14 +226,16 @@ class KindProvider(Provider):
     def _make(
         self, request: Request, options: KindOptions, engine: Engine, warnings: list[Prerequisite]
     ) -> ClusterState:
+        """Creates a cluster. If that fails, saves the nodes' logs and removes what was created."""
         deadline = clock.Deadline(options.start_timeout)
-        cluster = f"k8sha-{request.name[:_NAME_PART].rstrip('-')}-{secrets.token_hex(4)}"
+        cluster = f"k8sha-{request.name[:_MAX_NAME_LENGTH].rstrip('-')}-{secrets.token_hex(4)}"
         kind = Kind(engine)
         logs = Logs(request.place, cluster)
         config = request.place / "kind.yaml"
         config.write_text(
             manifests.read(Path(options.config)) if options.config else options.configuration()
         )
+        # Record the name first, so that the cluster can be removed even if this process is killed.
         request.journal.intent("kind", cluster=request.name, place=str(request.place), name=cluster)
         files.write(
             request.place / MARK_FILE,
@@ -235,16 +246,19 @@ class KindProvider(Provider):
             timings = self._bring_up(request, options, kind, cluster, deadline)
             return self._state(request, engine, cluster, made=True, timings=timings)
         except BaseException as error:
-            is_ours = isinstance(error, K8shaError)
-            if is_ours and not isinstance(error, command.Interrupted):
-                logs.export(kind, timeout=_EXPORT)
+            # Export the logs before the node containers are removed. After an interrupt, do not wait for that.
+            is_k8sha_error = isinstance(error, K8shaError)
+            if is_k8sha_error and not isinstance(error, command.Interrupted):
+                logs.export(kind, timeout=_LOG_EXPORT_TIMEOUT)
 
-            tails = logs.tails() if is_ours else {}
+            tails = logs.tails() if is_k8sha_error else {}
             failed = f"the cluster {request.name} did not start"
-            remains = self._clear(request.place, kind, cluster)
-            if remains:
-                problem = f"{failed}: {error}; and {remains.problem}"
-                raise StartFailed(problem, logs=tails, remedy=remains.remedy, left=True) from error
+            removal_error = self._clear(request.place, kind, cluster)
+            if removal_error:
+                problem = f"{failed}: {error}; and {removal_error.problem}"
+                raise StartFailed(
+                    problem, logs=tails, remedy=removal_error.remedy, left=True
+                ) from error
 
             if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):
                 remedy = f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE"
@@ -275,19 +289,19 @@ class KindProvider(Provider):
         cluster: str,
         deadline: clock.Deadline,
     ) -> dict[str, float]:
+        """Runs `kind create`, and waits until pods can run. Returns the seconds from the start to the end of each
+        step."""
         nodes = "nodes" if options.nodes > 1 else "node"
         count = "from a file" if options.config else f"with {options.nodes} {nodes}"
         kubeconfig = request.place / "kubeconfig"
         config = request.place / "kind.yaml"
-        for attempt in range(1, _TRIES + 1):
+        for attempt in range(1, _CREATE_TRIES + 1):
             request.progress(
                 f"creating a kind cluster {count}" + (" (again)" if attempt > 1 else "")
             )
             try:
-                image, log = (
-                    node_image.chosen(kind.engine, options),
-                    Logs(request.place, cluster).created,
-                )
+                image = node_image.chosen(kind.engine, options)
+                log = Logs(request.place, cluster).created
                 kind.create(
                     cluster,
                     kubeconfig=kubeconfig,
@@ -298,7 +312,7 @@ class KindProvider(Provider):
                 )
                 break
             except ProgramFailed as error:
-                if attempt == _TRIES or not any(race in str(error) for race in _RACES):
+                if attempt == _CREATE_TRIES or not any(race in str(error) for race in _RACES):
                     raise
                 _remove(kind, cluster, kubeconfig, half=True)
                 (request.place / "kubeconfig.lock").unlink(missing_ok=True)
@@ -321,9 +335,13 @@ class KindProvider(Provider):
             growth=1,
             accept=lambda n: n == node_count,
         )
-        accounts = "/api/v1/namespaces/default/serviceaccounts/default"
+
+        # The API server rejects a pod until its ServiceAccount exists.
+        default_account = "/api/v1/namespaces/default/serviceaccounts/default"
         wait.eventually(
-            lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left
+            lambda: client.get(default_account),
+            what="the default ServiceAccount exists",
+            timeout=left,
         )
 
         def unready() -> list[str]:
@@ -350,6 +368,7 @@ class KindProvider(Provider):
         made: bool,
         timings: dict[str, float],
     ) -> ClusterState:
+        """Saves and returns the state of a running cluster. One that was not ``made`` here may only be observed."""
         from pytest_k8sha.clusters.kube import kubeconfig
 
         nodes = engine.nodes(cluster)
@@ -402,9 +421,10 @@ def _request_probes(client: Client) -> None:
     patch = json.dumps(
         {"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}
     ).encode()
-    for pod in client.get(
+    running = client.get(
         pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running"
-    )["items"]:
+    )
+    for pod in running["items"]:
         if not is_ready(pod):
             client.request(
                 "PATCH",
@@ -415,26 +435,28 @@ def _request_probes(client: Client) -> None:
 
 
 def _unready(client: Client) -> list[str]:
-    """The components without a ready pod. Pods can be created before cluster DNS and each node's Service proxy are
-    ready."""
+    """Returns the Deployments and DaemonSets that lack ready pods, as NAMESPACE/NAME.
 
-    def lacks(workload: dict[str, Any]) -> bool:
+    Pods can be created before cluster DNS and each node's Service proxy are ready.
+    """
+
+    def lacks_ready_pods(workload: dict[str, Any]) -> bool:
         status = workload.get("status") or {}
         if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
             # A new DaemonSet reports 0 desired pods until its controller has observed it.
             return True
+        # In each pair, the first field is a DaemonSet's and the second a Deployment's.
         replicas = status.get("desiredNumberScheduled", workload["spec"].get("replicas", 1))
         return int(status.get("numberReady", status.get("readyReplicas")) or 0) < int(replicas)
 
-    workloads = [
-        obj
-        for kind in ("deployments", "daemonsets")
-        for obj in client.get(f"/apis/apps/v1/{kind}")["items"]
-    ]
+    workloads = []
+    for plural in ("deployments", "daemonsets"):
+        workloads.extend(client.get(f"/apis/apps/v1/{plural}")["items"])
+
     return [
         f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
         for obj in workloads
-        if lacks(obj)
+        if lacks_ready_pods(obj)
     ]
 
 
@@ -456,7 +478,10 @@ def _end_kind_processes(folder: Path, cluster: str) -> None:
 
 
 def _remove(kind: Kind, cluster: str, kubeconfig: Path, *, half: bool) -> None:
-    """`kind delete`, which may be flaky, and then the containers themselves."""
+    """Removes a cluster with `kind delete`, which may be flaky, and then removes the containers that remain.
+
+    ``half`` says that the cluster's creation did not finish.
+    """
     for _ in range(_DELETE_TRIES):
         if not kind.engine.names(cluster):
             break

@@ -16,8 +16,9 @@ def configured(configuration: Object) -> Iterator[AddressRange]:
     """The ranges are fallbacks: a network add-on or a ServiceCIDR may have replaced them."""
     for purpose, field in FIELDS.items():
         value = value_at(configuration, f"networking.{field}")
-        for cidr in str(value).split(",") if value else ():
-            yield AddressRange(purpose, cidr.strip(), f"kubeadm's {field}", fallback=True)
+        if value:
+            for cidr in str(value).split(","):
+                yield AddressRange(purpose, cidr.strip(), f"kubeadm's {field}", fallback=True)
         if purpose == "services" and not value:
             yield AddressRange(
                 purpose, DEFAULT_SERVICES, f"kubeadm's default {field}", fallback=True

@@ -65,26 +65,36 @@ def _extra_args(configuration: Object, component: str) -> Iterator[Finding]:
 
 
 def _ranges(configuration: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports invalid or overlapping address ranges, within the cluster and with the other clusters of the
+    manifests."""
     at = FieldPath(configuration, ("networking",))
     clusters = scope.objects(*KIND)
     ranges = list(configured(configuration))
+    # With several clusters in the manifests, it is not known which one a pool belongs to.
     pools = (
         address_ranges.ranges_of(address_ranges.manifest_reader(scope.objects))
         if len(clusters) == 1
         else []
     )
     yield from range_mistakes(((entry, at / FIELDS[entry.purpose]) for entry in ranges), pools)
-    for other in clusters[: [id(cluster) for cluster in clusters].index(id(configuration))]:
+
+    # Compare only with the earlier clusters, so that each pair is reported once.
+    position = [id(cluster) for cluster in clusters].index(id(configuration))
+    for other in clusters[:position]:
         overlaps = address_ranges.overlaps_between(ranges, list(configured(other)), ["pods"])
-        for entry, other_entry in overlaps[:1] if name_of(other) != name_of(configuration) else ():
-            message = f"the {entry} overlaps the {other_entry} of {name_of(other)}, so their pods cannot be connected"
-            remedy = "if the clusters will share a network without address translation, use separate ranges"
-            yield RANGES.failed(
-                "clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note"
-            )
+        if name_of(other) == name_of(configuration) or not overlaps:
+            continue
+
+        entry, other_entry = overlaps[0]
+        message = f"the {entry} overlaps the {other_entry} of {name_of(other)}, so their pods cannot be connected"
+        remedy = (
+            "if the clusters will share a network without address translation, use separate ranges"
+        )
+        yield RANGES.failed("clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note")
 
 
 def _members(configuration: Object) -> Iterator[Finding]:
+    """Reports an external etcd of several members whose control plane cannot grow beyond one node."""
     at = FieldPath(configuration)
     count = len(value_at(configuration, "etcd.external.endpoints") or ())
     if count > 1 and not configuration.get("controlPlaneEndpoint"):
@@ -95,6 +105,7 @@ def _members(configuration: Object) -> Iterator[Finding]:
 
 
 def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
+    """Reports a flag without effect, and an audit log that stays empty or is lost."""
     if "apiserver-count" in flags and flags.get("endpoint-reconciler-type") != "master-count":
         message = "apiserver-count is deprecated, and has no effect with the lease reconciler"
         yield CONTROL_PLANE.failed(
@@ -110,6 +121,7 @@ def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
         yield CONTROL_PLANE.failed("no-audit-policy", at / "audit-log-path", message, remedy)
 
     mounts = [volume["mountPath"] for volume in value_at(at.obj, "apiServer.extraVolumes") or ()]
+    # "-" is the standard output.
     if path != "-" and not any(is_within(path, mount) for mount in mounts):
         message = f"no entry of extraVolumes holds {path}, so the audit log is lost when the container restarts"
         remedy = "mount its directory from the host with extraVolumes"
@@ -117,6 +129,8 @@ def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
 
 
 def _election(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
+    """Reports a scheduler or controller manager without leader election, if the control plane can have several
+    nodes."""
     if str(flags.get("leader-elect")).lower() == "false" and at.obj.get("controlPlaneEndpoint"):
         message = f"without leader election, the {at.path[0]} of every control plane node is active at once"
         yield CONTROL_PLANE.failed("no-election", at / "leader-elect", message, "remove the flag")

@@ -31,6 +31,7 @@ REPLICAS = "/spec/replicas"
 
 
 def _preference_of(obj: Object, scope: Scope) -> Object | None:
+    """Returns the ReplicaSchedulingPreference that applies to a federated object: it has the same name and kind."""
     preference = scope.by_name(SCHEDULING, PREFERENCE, obj["metadata"]["namespace"]).get(
         name_of(obj)
     )
@@ -41,6 +42,7 @@ def _preference_of(obj: Object, scope: Scope) -> Object | None:
 
 @lint_rule(NOT_PLACED, BAD_OVERRIDE, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=_FEDERATED)
 def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes in the template, placement and overrides of a federated object."""
     spec = obj.get("spec") or {}
     at = FieldPath(obj, ("spec",))
     if obj["kind"] in NEED_SPEC and not value_at(spec, "template.spec"):
@@ -67,17 +69,15 @@ def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
         remedy = "list the clusters under placement.clusters, or select all with placement.clusterSelector: {}"
         yield NOT_PLACED.failed("no-cluster", at / "placement", message, remedy, "warning")
     elif selector and (clusters is not None or preference) and not intersects:
-        cause = (
-            f"its {PREFERENCE} writes placement.clusters"
-            if preference
-            else "placement.clusters is set"
-        )
-        remedy = (
-            f"set intersectWithClusterSelector: true in the {PREFERENCE}, and give the FederatedNamespace a "
-            "clusterSelector too"
-            if preference
-            else "remove placement.clusters or the selector"
-        )
+        if preference:
+            cause = f"its {PREFERENCE} writes placement.clusters"
+            remedy = (
+                f"set intersectWithClusterSelector: true in the {PREFERENCE}, and give the FederatedNamespace a "
+                "clusterSelector too"
+            )
+        else:
+            cause = "placement.clusters is set"
+            remedy = "remove placement.clusters or the selector"
         message = f"KubeFed ignores the clusterSelector, because {cause}"
         yield NOT_PLACED.failed(
             "selector-ignored", at / "placement" / "clusterSelector", message, remedy, "warning"
@@ -87,6 +87,8 @@ def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Finding]:
+    """Yields the mistakes in the overrides. If ``is_scheduled``, a preference chooses the clusters, not the
+    placement."""
     spec = obj.get("spec") or {}
     listed = set[str]()
     placed = [cluster["name"] for cluster in value_at(spec, "placement.clusters") or []]
@@ -115,14 +117,17 @@ def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Finding]:
 def _missing_paths(
     template: Object, cluster: str, steps: list[Object], at: FieldPath
 ) -> Iterator[Finding]:
-    """KubeFed applies the steps to the template, which has no defaults. Their default operation is ``replace``."""
+    """Yields the steps of an override whose path is not in the template.
+
+    KubeFed applies the steps to the template, which has no defaults. Their default operation is ``replace``.
+    """
     target = copy.deepcopy({"metadata": {}, **template})
     for index, step in enumerate(steps):
         operation = step.get("op", "replace")
         path = step["path"]
         if path.startswith("/metadata/labels") or operation not in {"add", "replace", "remove"}:
             continue  # KubeFed may have added its own label
-        if _applies(target, Step(op=operation, path=path, value=step.get("value"))):
+        if _try_step(target, Step(op=operation, path=path, value=step.get("value"))):
             continue
 
         shown = redact_text(path, "path")
@@ -130,7 +135,7 @@ def _missing_paths(
         location = at / index
         replaces_field = operation == "replace" and not path.rpartition("/")[2].isdigit()
         if not (
-            replaces_field and _applies(target, Step(op="add", path=path, value=step.get("value")))
+            replaces_field and _try_step(target, Step(op="add", path=path, value=step.get("value")))
         ):
             message = (
                 f"the override of {cluster} fails, because the template has no place for {shown}"
@@ -148,7 +153,8 @@ def _missing_paths(
             )
 
 
-def _applies(target: Object, step: Step) -> bool:
+def _try_step(target: Object, step: Step) -> bool:
+    """Applies a step to ``target``, in place. Returns whether that was possible."""
     try:
         apply_step(target, step)
     except ValueError:
@@ -232,6 +238,8 @@ def _capacity(limits: Object, total: int) -> int:
 
 
 def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
+    """Reports limits with which the replicas cannot all be placed, at once or after the loss of the largest
+    cluster."""
     clusters = spec.get("clusters") or {}
     total = spec["totalReplicas"]
     at = at / "clusters"

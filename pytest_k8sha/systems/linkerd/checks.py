@@ -34,6 +34,7 @@ REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
 
 
 def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
+    """Converts the findings of lint rules, which these checks also apply to a cluster's objects."""
     return [Problem(mistake.seen, mistake.code, remedy=mistake.remedy) for mistake in mistakes]
 
 
@@ -64,68 +65,72 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
     servers = scope.objects(GROUP, "Server")
     policies = [
-        obj
-        for kind in ("AuthorizationPolicy", "ServerAuthorization")
-        for obj in scope.objects(GROUP, kind)
+        *scope.objects(GROUP, "AuthorizationPolicy"),
+        *scope.objects(GROUP, "ServerAuthorization"),
     ]
     require([*servers, *policies], "Server or authorization of Linkerd")
+
     for server in servers:
-        namespace = server["metadata"]["namespace"]
-        pods = [
-            pod for pod in cluster.snapshot.list("v1", "Pod", namespace) if not is_terminated(pod)
-        ]
-        try:
-            selected = policy_rules.selected_pods(server, pods)
-        except ValueError:
-            judge.inconclusive(server, "its podSelector is not a valid label selector")
-            continue
-
-        problems = _problems(policy_rules.server_mistakes(server, pods))
-        unmeshed = [name_of(pod) for pod in selected if not has_proxy(pod)]
-        if unmeshed:
-            message = f"{len(unmeshed)} of its {len(selected)} pods, such as {unmeshed[0]}, have no proxy to enforce it"
-            remedy = (
-                "authorize their clients, then recreate the pods with the annotation linkerd.io/inject: enabled; if "
-                "they had it, the injector was unavailable, so set webhookFailurePolicy: Fail in Linkerd's chart"
-            )
-            problems.append(Problem(message, "pod-without-proxy", remedy=remedy))
-
-        if problems or selected:
-            report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
-        else:
-            judge.skipped(server, "it selects no running pod")
+        pods = cluster.snapshot.list("v1", "Pod", server["metadata"]["namespace"])
+        _judge_server(judge, server, [pod for pod in pods if not is_terminated(pod)])
 
     for policy in policies:
         problems = list(missing_references(policy, scope))
-        if EXTENSION in labels_of(policy) and {problem.code for problem in problems} == {
-            "missing:ServiceAccount"
-        }:
+        codes = {problem.code for problem in problems}
+        if EXTENSION in labels_of(policy) and codes == {"missing:ServiceAccount"}:
             judge.skipped(policy, "Linkerd's chart authorizes an extension that is not installed")
         else:
             report_problems(judge, policy, problems, "the objects that it refers to exist")
 
 
+def _judge_server(judge: Judge, server: Object, pods: list[Object]) -> None:
+    """Judges whether a Server protects the pods that it selects. ``pods`` are those of its namespace."""
+    try:
+        selected = policy_rules.selected_pods(server, pods)
+    except ValueError:
+        judge.inconclusive(server, "its podSelector is not a valid label selector")
+        return
+
+    problems = _problems(policy_rules.server_mistakes(server, pods))
+    unmeshed = [name_of(pod) for pod in selected if not has_proxy(pod)]
+    if unmeshed:
+        message = f"{len(unmeshed)} of its {len(selected)} pods, such as {unmeshed[0]}, have no proxy to enforce it"
+        remedy = (
+            "authorize their clients, then recreate the pods with the annotation linkerd.io/inject: enabled; if "
+            "they had it, the injector was unavailable, so set webhookFailurePolicy: Fail in Linkerd's chart"
+        )
+        problems.append(Problem(message, "pod-without-proxy", remedy=remedy))
+
+    if problems or selected:
+        report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
+    else:
+        judge.skipped(server, "it selects no running pod")
+
+
 def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
+    """Yields the objects that an authorization names and that do not exist, and the mistakes of an
+    AuthorizationPolicy."""
     spec = policy["spec"]
-    home = policy["metadata"]["namespace"]
+    own_namespace = policy["metadata"]["namespace"]
     if policy["kind"] == "AuthorizationPolicy":
         references = [spec["targetRef"], *spec["requiredAuthenticationRefs"]]
         yield from _problems(policy_rules.authorization_mistakes(policy, scope))
+    elif "name" in spec["server"]:
+        references = [{"group": GROUP, "kind": "Server", **spec["server"]}]
     else:
-        references = (
-            [{"group": GROUP, "kind": "Server", **spec["server"]}]
-            if "name" in spec["server"]
-            else []
-        )
+        references = []  # the ServerAuthorization selects its Servers by label
 
     for reference in references:
         kind = policy_rules.referenced_kind(reference, (*TARGETS[1:], *AUTHENTICATIONS))
-        namespace = reference.get("namespace") or home
+        namespace = reference.get("namespace") or own_namespace
         name = reference["name"]
         if kind and name not in scope.by_name(*kind, namespace):
-            message = f"{kind[1]} {namespace}/{name} does not exist, so it authorizes no client"
+            _, kind_name = kind
+            message = f"{kind_name} {namespace}/{name} does not exist, so it authorizes no client"
             yield Problem(
-                message, f"missing:{kind[1]}", remedy="correct the reference, or create the object"
+                message,
+                f"missing:{kind_name}",
+                remedy="correct the reference, or create the object",
             )
 
 
@@ -173,6 +178,7 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
 
 
 def _missing_backends(route: Object, scope: Scope) -> Iterator[Problem]:
+    """Yields the backends that get a share of a route's requests, but whose Service does not exist."""
     remedy = "correct the name; for a mirrored Service, check its Link and its export label"
     for group in traffic_rules.backends(route):
         for _, namespace, name, _, has_weight in group:
@@ -233,30 +239,26 @@ def check_links(cluster: Cluster, judge: Judge) -> None:
 
 
 def mirror_failures(link: Object) -> Iterator[Problem]:
-    for entry in (
-        e
-        for key in ("mirrorServices", "federatedServices")
-        for e in value_at(link, f"status.{key}") or ()
-    ):
-        for condition in (
-            each for each in entry.get("conditions") or () if each["status"] == "False"
-        ):
-            name = f"{entry['remoteRef']['namespace']}/{entry['remoteRef']['name']}"
-            message = f"Service {name} is not mirrored: {redact_text(condition['message'])}"
-            yield Problem(message, f"not-mirrored:{condition['reason']}")
+    """Yields the Services that a Link's status reports as not mirrored."""
+    for key in ("mirrorServices", "federatedServices"):
+        for entry in value_at(link, f"status.{key}") or ():
+            for condition in entry.get("conditions") or ():
+                if condition["status"] != "False":
+                    continue
+                name = f"{entry['remoteRef']['namespace']}/{entry['remoteRef']['name']}"
+                message = f"Service {name} is not mirrored: {redact_text(condition['message'])}"
+                yield Problem(message, f"not-mirrored:{condition['reason']}")
 
 
 def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool) -> None:
+    """Judges whether a mirrored Service can carry traffic. ``is_linked``: a Link to its source cluster exists."""
     source = labels_of(mirror)[SOURCE_CLUSTER]
-    slices = scope.by_name(
-        "discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"]
-    ).values()
-    mirrored = [
-        each
-        for each in slices
-        if labels_of(each).get("kubernetes.io/service-name") == name_of(mirror)
-    ]
-    endpoints = [endpoint for each in mirrored for endpoint in each.get("endpoints") or ()]
+    slices = scope.by_name("discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"])
+    endpoints: list[Object] = []
+    for endpoint_slice in slices.values():
+        if labels_of(endpoint_slice).get("kubernetes.io/service-name") == name_of(mirror):
+            endpoints.extend(endpoint_slice.get("endpoints") or ())
+
     if not is_linked:
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
         problems = [Problem(f"no Link to {source} keeps it up to date", "no-link", remedy=remedy)]

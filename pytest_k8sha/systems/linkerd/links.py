@@ -30,6 +30,7 @@ GENERATE = "generate the Link and its Secret with `linkerd multicluster link-gen
 
 @lint_rule(REJECTED, NOT_MIRRORED, kinds=[(GROUP, "Link")])
 def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
+    """Yields the fields of a Link that have the wrong type, or without which it mirrors nothing."""
     spec = link.get("spec") or {}
 
     def at(field: str) -> FieldPath:
@@ -59,8 +60,9 @@ def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
     if value_at(spec, "probeSpec.path"):
         required += ["probeSpec.port", "probeSpec.period"]
 
-    for field in (field for field in required if not value_at(spec, field)):
-        yield NOT_MIRRORED.failed(f"missing:{field}", at(field), f"it has no {field}", GENERATE)
+    for field in required:
+        if not value_at(spec, field):
+            yield NOT_MIRRORED.failed(f"missing:{field}", at(field), f"it has no {field}", GENERATE)
 
     period = value_at(spec, "probeSpec.period")
     if period and duration(str(period)) is None:
@@ -76,10 +78,11 @@ def _selects(selector: Object | None) -> bool:
 
 @lint_rule(NOT_MIRRORED, kinds=[("", "Service")])
 def export_mistakes(service: Object, _: Scope) -> Iterator[Finding]:
+    """Yields the export labels that a Service has only as annotations."""
     annotations = annotations_of(service)
-    for key in (
-        key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)
-    ):
+    for key in (EXPORTED, FEDERATED):
+        if key not in annotations or key in labels_of(service):
+            continue
         message = f"{key} is an annotation, but Links select Services by label, so the Service is not exported"
         at = FieldPath(service, ("metadata", "annotations", key))
         yield NOT_MIRRORED.failed("export-as-annotation", at, message, "move it to metadata.labels")

@@ -1,4 +1,11 @@
-"""Evaluates the Servers, authorizations and default policy of Linkerd for connections to a pod."""
+"""Evaluates the Servers, authorizations and default policy of Linkerd for connections to a pod.
+
+The result for a pod is a list of steps, of which the first that matches a connection decides:
+
+- What bypasses the proxy, such as a skipped port, is allowed.
+- On the port of a Server, its access policy and its authorizations allow clients, and all others are denied.
+- On any other port, the default policy decides.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +67,10 @@ SKIPPED_BY_DEFAULT = ("4567", "4568")
 
 
 class Settings(NamedTuple):
-    """``identity_suffix`` follows ``ACCOUNT.NAMESPACE`` in an identity."""
+    """The cluster-wide settings, from the ConfigMap linkerd-config.
+
+    ``identity_suffix`` follows ``ACCOUNT.NAMESPACE`` in an identity.
+    """
 
     identity_suffix: str = ".serviceaccount.identity.linkerd.cluster.local"
     default_policy: str = ""
@@ -68,12 +78,16 @@ class Settings(NamedTuple):
 
 
 class Server(NamedTuple):
+    """A parsed Server: the pods that it selects, and its steps. The last step denies the rest of its port."""
+
     selector: Selector
     steps: tuple[Step, ...]
 
 
 @dataclass(frozen=True)
 class Proxy:
+    """The inbound settings of one pod's proxy. Ports and subnets are lists separated by commas."""
+
     default_policy: str
     skipped_ports: str = ""
     identity_ports: str = ""
@@ -89,17 +103,16 @@ def has_proxy(pod: Object) -> bool:
 
 def refusals(route: Object) -> Iterator[tuple[Object, str]]:
     """Yields each parent for which Linkerd did not accept a route, with the reason."""
-    for parent in (
-        each
-        for each in value_at(route, "status.parents") or ()
-        if each["controllerName"] == CONTROLLER
-    ):
+    for parent in value_at(route, "status.parents") or ():
+        if parent["controllerName"] != CONTROLLER:
+            continue
         for condition in parent.get("conditions") or ():
             if (condition["type"], condition["status"]) == ("Accepted", "False"):
                 yield parent["parentRef"], condition["reason"]
 
 
 def read(view: ClusterView) -> Linkerd | None:
+    """Returns the cluster's Linkerd policies, or None if it has neither a Server nor a proxy."""
     servers = view.objects(GROUP, "Server")
     if not servers and not any(map(has_proxy, view.pods)):
         return None
@@ -123,6 +136,7 @@ def _settings(config_map: Object) -> Settings:
         suffix = f".serviceaccount.identity.{config_map['metadata']['namespace']}.{domain}"
         policy = (values.get("proxy") or {}).get("defaultInboundPolicy") or "all-unauthenticated"
         networks = values.get("clusterNetworks") or Settings().networks
+        # Called only to raise an error for an invalid network.
         within("source", map(str.strip, networks.split(",")))
     except (yaml.YAMLError, *MALFORMED) as error:
         raise NotEvaluated("the values in ConfigMap linkerd-config are not valid") from error
@@ -191,6 +205,7 @@ class Linkerd(Mesh):
         return replace(proxy, skips_ipv6="--ipv6=false" in arguments, initial_policy=initial_policy)
 
     def _configured(self, obj: Object, injected_policy: str = "") -> Proxy:
+        """Returns the proxy settings that the annotations of a pod or a namespace ask for."""
         annotations = annotations_of(obj)
         policy = (
             annotations[DEFAULT_POLICY]
@@ -205,9 +220,11 @@ class Linkerd(Mesh):
         )
 
     def inbound(self, target: Workload) -> InboundProxy | None:
+        """Returns the steps that decide on connections to a workload, or None if Linkerd does not restrict them."""
         namespace = self._view.namespaces[target.pod.namespace.name]
         in_namespace = self._servers.get(name_of(namespace), ())
         servers = [server for server in in_namespace if server.selector.matches(target.pod.labels)]
+        # A target without pods stands for a new pod, which gets the settings of its namespace.
         proxy = self.proxy(target.obj) if target.count else self._configured(namespace)
         if proxy is None:
             if not servers:
@@ -257,6 +274,7 @@ class Linkerd(Mesh):
         return [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
 
     def _access(self, policy: str) -> Condition:
+        """Returns the clients that one of `ACCESS_POLICIES` admits. ``audit`` admits all, and ``deny`` none."""
         scope, _, clients = policy.partition("-")
         if scope not in {"all", "cluster"} or clients not in {"authenticated", "unauthenticated"}:
             if policy in {"audit", "deny"}:
@@ -269,6 +287,7 @@ class Linkerd(Mesh):
         return all_of([networks, clients == "unauthenticated" or self.member])
 
     def _server(self, server: Object) -> Server:
+        """Converts a Server, and the authorizations that apply to it, to steps."""
         name = policy_name(server)
         spec = server["spec"]
         try:
@@ -308,6 +327,7 @@ class Linkerd(Mesh):
         return Server(selector, (*steps, Step(ports, "deny", name)))
 
     def _server_authorization(self, obj: Object, server: Object) -> Condition:
+        """Returns the clients that a ServerAuthorization admits to a Server. False if it is for another one."""
         chosen = obj["spec"]["server"]
         client = obj["spec"]["client"]
         if chosen.get("name", name_of(server)) != name_of(server):
@@ -334,7 +354,10 @@ class Linkerd(Mesh):
         return all_of([networks, self._identities(mesh_tls.get("identities") or (), accounts, obj)])
 
     def _policy(self, obj: Object, server: Object) -> Condition:
-        """A client must satisfy every authentication. A policy that refers to a missing one authorizes no client."""
+        """Returns the clients that an AuthorizationPolicy admits to a Server.
+
+        A client must satisfy every authentication. A policy that refers to a missing one authorizes no client.
+        """
         if not self._targets(obj["spec"]["targetRef"], server):
             return False
 
@@ -361,7 +384,10 @@ class Linkerd(Mesh):
         return all_of(parts)
 
     def _targets(self, reference: Object, server: Object) -> bool:
-        """A policy for one route of a Server opens its port, because some requests pass."""
+        """Whether the targetRef of a policy is the Server, its namespace, or one of its routes.
+
+        A policy for one route of a Server opens its port, because some requests pass.
+        """
         kind = reference["kind"].lower()
         if kind in {"server", "namespace"}:
             return bool(kind == "namespace" or reference["name"] == name_of(server))
@@ -387,6 +413,7 @@ class Linkerd(Mesh):
         return any(map(is_server, value_at(route, "spec.parentRefs") or ())) and not is_refused
 
     def _find(self, group: str, kind: str, namespace: str, name: str) -> Object:
+        """Returns a referenced object, or an empty one if it does not exist."""
         if (group, kind) not in self._referenced:
             objects = self._view.objects(group, kind)
             self._referenced[group, kind] = {
@@ -397,6 +424,10 @@ class Linkerd(Mesh):
     def _identities(
         self, patterns: Iterable[str], references: Iterable[Object], owner: Object
     ) -> Condition:
+        """Returns the meshed clients that match an identity pattern, a ServiceAccount or a Namespace.
+
+        A ServiceAccount without a namespace is in that of ``owner``.
+        """
         suffix = self._settings.identity_suffix
         matches: list[Condition] = [
             BySourceNamespace(partial(_identity, pattern, suffix)) for pattern in patterns

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
@@ -57,18 +56,19 @@ GATEWAY_API = "gateway.networking.k8s.io"
 INJECT = "linkerd.io/inject"
 PROTOCOLS = ("unknown", "HTTP/1", "HTTP/2", "gRPC", "opaque", "TLS")
 ANNOTATIONS = {INJECT: ("enabled", "disabled", "ingress"), DEFAULT_POLICY: ACCESS_POLICIES}
+_NAMESPACE = ("", "Namespace")
+_SERVICE_ACCOUNT = ("", "ServiceAccount")
+_NETWORK_AUTHENTICATION = (GROUP, "NetworkAuthentication")
 TARGETS = (
-    ("", "Namespace"),
+    _NAMESPACE,
     (GROUP, "Server"),
     (GROUP, "HTTPRoute"),
     (GATEWAY_API, "HTTPRoute"),
     (GATEWAY_API, "GRPCRoute"),
 )
-AUTHENTICATIONS = (
-    ("", "ServiceAccount"),
-    (GROUP, "MeshTLSAuthentication"),
-    (GROUP, "NetworkAuthentication"),
-)
+"""The group and kind of what an AuthorizationPolicy can apply to."""
+AUTHENTICATIONS = (_SERVICE_ACCOUNT, (GROUP, "MeshTLSAuthentication"), _NETWORK_AUTHENTICATION)
+"""The group and kind of what it can require of a client."""
 
 
 def referenced_kind(reference: Object, kinds: Sequence[tuple[str, str]]) -> tuple[str, str] | None:
@@ -93,7 +93,10 @@ def _unsupported(
 
 
 def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
-    """``pods`` are the pods or pod templates of the Server's namespace."""
+    """Returns those of ``pods`` that a Server selects. They are the pods or pod templates of its namespace.
+
+    Raises `ValueError` if the selector is invalid.
+    """
     selector = server["spec"].get("podSelector")
     if selector is None:
         return []
@@ -137,15 +140,14 @@ def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]
 
 @lint_rule(REJECTED, kinds=[(GROUP, "AuthorizationPolicy")])
 def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
+    """Yields the references of an AuthorizationPolicy that Linkerd rejects."""
     spec = policy["spec"]
     at = FieldPath(policy, ("spec",))
     target = spec["targetRef"]
     references = spec.get("requiredAuthenticationRefs")
     yield from _unsupported(target, at / "targetRef", TARGETS)
-    if (
-        referenced_kind(target, TARGETS) == TARGETS[0]
-        and target["name"] != policy["metadata"]["namespace"]
-    ):
+    targets_namespace = referenced_kind(target, TARGETS) == _NAMESPACE
+    if targets_namespace and target["name"] != policy["metadata"]["namespace"]:
         message = f"it targets the namespace {target['name']}, which is not its own"
         remedy = "create it in that namespace"
         yield REJECTED.failed("other-namespace", at / "targetRef" / "name", message, remedy)
@@ -160,10 +162,10 @@ def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
     for index, reference in enumerate(references or ()):
         yield from _unsupported(reference, at / index, AUTHENTICATIONS)
 
-    kinds = filter(
-        None, (referenced_kind(reference, AUTHENTICATIONS) for reference in references or ())
-    )
-    if max(Counter(kind == AUTHENTICATIONS[2] for kind in kinds).values(), default=0) > 1:
+    kinds = [referenced_kind(reference, AUTHENTICATIONS) for reference in references or ()]
+    networks = kinds.count(_NETWORK_AUTHENTICATION)
+    identities = sum(kind not in {None, _NETWORK_AUTHENTICATION} for kind in kinds)
+    if networks > 1 or identities > 1:
         message = "it requires several identities or several NetworkAuthentications at once"
         remedy = "list the alternatives in one MeshTLSAuthentication or NetworkAuthentication"
         yield REJECTED.failed("several-authentications", at, message, remedy)
@@ -171,9 +173,10 @@ def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(REJECTED, kinds=[(GROUP, "MeshTLSAuthentication")])
 def identity_mistakes(authentication: Object, _: Scope) -> Iterator[Finding]:
+    """Reports an identity that is neither a ServiceAccount nor a Namespace."""
     at = FieldPath(authentication, ("spec", "identityRefs"))
     for index, reference in enumerate(authentication["spec"].get("identityRefs") or ()):
-        yield from _unsupported(reference, at / index, (AUTHENTICATIONS[0], TARGETS[0]))
+        yield from _unsupported(reference, at / index, (_SERVICE_ACCOUNT, _NAMESPACE))
 
 
 @lint_rule(REJECTED, kinds=[(GROUP, "NetworkAuthentication"), (GROUP, "ServerAuthorization")])
@@ -198,9 +201,9 @@ def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
             )
             continue
 
-        for inner in (
-            each for each in exceptions if each[0] not in outer or each.prefixlen <= outer.prefixlen
-        ):
+        for inner in exceptions:
+            if inner.network_address in outer and inner.prefixlen > outer.prefixlen:
+                continue
             message = f"the exception {inner} is not a smaller part of {outer}"
             yield REJECTED.failed(
                 "invalid-exception", at / "networks" / index, message, "correct or remove it"
@@ -209,7 +212,10 @@ def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(IGNORED_SETTING, kinds=ANNOTATED)
 def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
-    """The injector reads the annotations of a pod and of its namespace, but not those of the pod's workload."""
+    """Reports Linkerd's annotations that have an invalid value, or are in the wrong place.
+
+    The injector reads the annotations of a pod and of its namespace, but not those of the pod's workload.
+    """
     path = () if obj["kind"] in {"Namespace", "Pod"} else ("spec", "template")
     metadata = value_at(obj, ".".join((*path, "metadata"))) or {}
     at = FieldPath(obj, (*path, "metadata"))

@@ -1,4 +1,4 @@
-"""How the mesh trials configure Linkerd."""
+"""How the mesh experiments configure Linkerd."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ CONTAINERS = {"destination": ("destination", "policy"), "identity": ("identity",
 
 
 class Linkerd(ServiceMesh):
-    """Linkerd does not validate tokens."""
+    """Builds the Linkerd objects for each mesh experiment. Linkerd does not validate tokens, so there are none for
+    that."""
 
     name = "Linkerd"
     api_group = GROUP
@@ -66,7 +67,10 @@ class Linkerd(ServiceMesh):
     def allow_only(
         self, service: MeshService, account: str, method: str, path: str
     ) -> list[Object]:
-        """A request that matches no route gets 404. A second route without an authorization turns that into 403."""
+        """Authorizes one ServiceAccount for one method and path.
+
+        A request that matches no route gets 404. A second route without an authorization turns that into 403.
+        """
         parent = {"group": GROUP, "kind": "Server", "name": service.name}
         allowed = {"matches": [{"method": method, "path": {"type": "Exact", "value": path}}]}
         return [
@@ -93,7 +97,10 @@ class Linkerd(ServiceMesh):
         return [*self.allow_all(service), *map(service.manifest, weights), route]
 
     def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
-        """Only the failover extension prefers local pods; a federated Service uses all clusters at once."""
+        """Exports the remote Service, and adds a TrafficSplit that falls back to its mirror.
+
+        Only the failover extension prefers local pods; a federated Service uses all clusters at once.
+        """
         link = _link(local.cluster, remote.cluster)
         if not local.cluster.resource("apps/v1", "Deployment").list(
             labels="app.kubernetes.io/name=linkerd-failover"
@@ -125,7 +132,10 @@ class Linkerd(ServiceMesh):
 
 
 def _server(service: MeshService) -> Object:
-    """A Server replaces the default policy for its port. Every release since 2.11 serves v1beta1."""
+    """Returns the Server for the service's port.
+
+    A Server replaces the default policy for its port. Every release since 2.11 serves v1beta1.
+    """
     spec = {
         "podSelector": {"matchLabels": service.selector},
         "port": service.port,
@@ -141,6 +151,8 @@ def _route(service: MeshService, name: str, parent: Object, rule: Object) -> Obj
 
 
 def _authorization(service: MeshService, kind: str, name: str, *required: Object) -> Object:
+    """Returns an AuthorizationPolicy for the target ``kind`` and ``name``. Without ``required``, it admits every
+    client."""
     spec = {
         "targetRef": {"group": GROUP, "kind": kind, "name": name},
         "requiredAuthenticationRefs": list(required),
@@ -159,9 +171,9 @@ def _link(local: Cluster, remote: Cluster) -> Object:
     addresses = {entry.get("ip") or entry.get("hostname") for entry in entries}
     for link in local.snapshot.of_kind("multicluster.linkerd.io", "Link"):
         spec = link.get("spec") or {}
-        if spec.get("targetClusterName") == remote.name or addresses & {
-            *spec.get("gatewayAddress", "").split(",")
-        }:
+        if spec.get("targetClusterName") == remote.name:
+            return link
+        if addresses.intersection(spec.get("gatewayAddress", "").split(",")):
             return link
 
     raise NotEvaluated(

@@ -21,12 +21,15 @@ from pytest_k8sha.systems.linkerd.policy_rules import GATEWAY_API, GROUP
 SPLIT = ("split.smi-spec.io", "TrafficSplit")
 PROFILE = ("linkerd.io", "ServiceProfile")
 ROUTE = (GROUP, "HTTPRoute")
+# Captures the name, namespace and port in "web.shop.svc.cluster.local:8080".
 _SERVICE_HOST = re.compile(r"([^.]+)\.([^.]+)\.svc\.[^:]+(?::(\d+))?")
+# A weight may be a number or a quantity: "0", "0.0" or "0m".
 _ZERO = re.compile(r"0+(\.0*)?[a-zA-Z]*")
 
 
 class Backend(NamedTuple):
-    """``name`` is empty for a backend that is not a Service."""
+    """One destination of a route, split or profile. ``name`` is empty if it is not a Service, and ``has_weight`` is
+    false if its weight is 0."""
 
     at: FieldPath
     namespace: str
@@ -38,12 +41,12 @@ class Backend(NamedTuple):
 def backends(obj: Object) -> Iterator[list[Backend]]:
     """Yields each list of backends among which the object divides requests."""
     spec = obj.get("spec") or {}
-    home = obj["metadata"]["namespace"]
+    own_namespace = obj["metadata"]["namespace"]
     at = FieldPath(obj, ("spec",))
     if obj["kind"] == "TrafficSplit":
         entries = enumerate(spec.get("backends") or ())
         yield [
-            Backend(at / "backends" / i, home, each["service"], None, _has_weight(each, 0))
+            Backend(at / "backends" / i, own_namespace, each["service"], None, _has_weight(each, 0))
             for i, each in entries
         ]
     elif obj["kind"] == "ServiceProfile":
@@ -55,7 +58,7 @@ def backends(obj: Object) -> Iterator[list[Backend]]:
         for number, rule in enumerate(spec.get("rules") or ()):
             entries = enumerate(rule.get("backendRefs") or ())
             yield [
-                _reference(at / "rules" / number / "backendRefs" / i, each, home)
+                _reference(at / "rules" / number / "backendRefs" / i, each, own_namespace)
                 for i, each in entries
             ]
 
@@ -65,27 +68,29 @@ def _has_weight(entry: Object, default: int) -> bool:
 
 
 def _override(at: FieldPath, entry: Object) -> Backend:
+    """Parses an entry of a ServiceProfile's dstOverrides."""
     match = _SERVICE_HOST.fullmatch(entry.get("authority", ""))
     name, namespace, port = match.groups() if match else ("", "", None)
     return Backend(at, namespace, name, int(port) if port else None, _has_weight(entry, 0))
 
 
-def _reference(at: FieldPath, entry: Object, home: str) -> Backend:
+def _reference(at: FieldPath, entry: Object, own_namespace: str) -> Backend:
+    """Parses an entry of an HTTPRoute's backendRefs."""
     name = entry["name"] if _is_service(entry, "Service") else ""
     return Backend(
-        at, entry.get("namespace") or home, name, entry.get("port"), _has_weight(entry, 1)
+        at, entry.get("namespace") or own_namespace, name, entry.get("port"), _has_weight(entry, 1)
     )
 
 
 def _is_service(reference: Object, default_kind: str) -> bool:
-    return reference.get("kind", default_kind) == "Service" and reference.get("group", "") in {
-        "",
-        "core",
-    }
+    kind = reference.get("kind", default_kind)
+    return kind == "Service" and reference.get("group", "") in {"", "core"}
 
 
 @lint_rule(REJECTED, INEFFECTIVE_ROUTE, kinds=[PROFILE, ROUTE])
 def traffic_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes in the weights and ports of the backends, and those that are specific to a
+    ServiceProfile."""
     for group in backends(obj):
         yield from _backend_mistakes(obj, group, scope)
     if obj["kind"] == "ServiceProfile":
@@ -98,7 +103,9 @@ def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> It
         remedy = "give a backend a positive weight"
         yield INEFFECTIVE_ROUTE.failed("zero-weights", group[0].at, message, remedy)
 
-    for at, namespace, name, port, has_weight in (backend for backend in group if backend.name):
+    for at, namespace, name, port, has_weight in group:
+        if not name:
+            continue
         service = scope.by_name("", "Service", namespace).get(name)
         ports = [entry["port"] for entry in value_at(service, "spec.ports") or ()]
         if port is None and obj["kind"] == "HTTPRoute":
@@ -114,6 +121,7 @@ def _backend_mistakes(obj: Object, group: Sequence[Backend], scope: Scope) -> It
 
 
 def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports invalid durations, a name that no proxy looks up, and an HTTPRoute that the profile overrides."""
     spec = profile.get("spec") or {}
     name = name_of(profile)
     at = FieldPath(profile, ("spec",))
@@ -135,10 +143,15 @@ def _profile_mistakes(profile: Object, scope: Scope) -> Iterator[Finding]:
         remedy = "name it SERVICE.NAMESPACE.svc.cluster.local, with the domain of your cluster"
         yield INEFFECTIVE_ROUTE.failed("not-a-full-name", at, message, remedy)
 
-    match = (
-        _SERVICE_HOST.fullmatch(name) if spec.get("routes") or spec.get("dstOverrides") else None
-    )
-    if match and (route := _route_of(match[2], match[1], scope)):
+    if not (spec.get("routes") or spec.get("dstOverrides")):
+        return
+    match = _SERVICE_HOST.fullmatch(name)
+    if not match:
+        return
+
+    service, namespace, _ = match.groups()
+    route = _route_of(namespace, service, scope)
+    if route:
         message = f"it takes precedence over HTTPRoute {route} for the same Service, so that route is ignored"
         remedy = "move its settings to the HTTPRoute, and then delete the ServiceProfile"
         yield INEFFECTIVE_ROUTE.failed("hides-route", at, message, remedy)

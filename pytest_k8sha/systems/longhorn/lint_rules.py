@@ -39,6 +39,7 @@ _SHARED_NODE = "lets all replicas of a volume be on one node"
 
 @lint_rule(IGNORED, STORAGE, kinds=[("", "ConfigMap")])
 def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
+    """Reports the default settings that Longhorn ignores, or that let replicas share a node."""
     if config_map["metadata"]["name"] != SETTINGS:
         return
 
@@ -53,6 +54,7 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
         yield IGNORED.failed("settings-not-read", at, message, remedy)
 
     for number, line in enumerate(data.get(SETTINGS_KEY, "").split("\n")):
+        # Matches `default-replica-count: "3"`. The text is read by line, so that each finding has its line number.
         match = re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line)
         if match:
             settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
@@ -63,7 +65,7 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
             yield IGNORED.failed(
                 f"removed-setting:{name}", location, message, f"use {REPLACED[name]}", "warning"
             )
-        elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):
+        elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):  # such as defaultReplicaCount
             remedy = "write the name of the setting, in lower case with hyphens, and not that of the Helm value"
             yield IGNORED.failed(
                 f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy
@@ -76,6 +78,7 @@ def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(IGNORED, STORAGE, kinds=[("storage.k8s.io", "StorageClass")])
 def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports misspelled parameters, replicas that may share a node, and a class that Longhorn replaces."""
     if storage_class["provisioner"] != "driver.longhorn.io":
         return
 
@@ -107,9 +110,9 @@ def _has_settings(scope: Scope) -> bool:
 
 @lint_rule(INCOMPLETE_BACKUP, kinds=[("longhorn.io", "RecurringJob")])
 def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
-    if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(
-        scope
-    ):
+    """Reports a backup job in manifests that configure Longhorn without a backup target."""
+    is_backup = value_at(job, "spec.task") in ("backup", "backup-force-create")
+    if not is_backup or not _has_settings(scope):
         return
 
     texts = (

@@ -88,12 +88,12 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     if not volumes:
         raise NotEvaluated("there is no Volume")
 
-    saving_jobs = [job for job in jobs if _saves(job)]
+    saving_jobs = [job for job in jobs if _copies_volumes(job)]
     has_detached = any(value_at(volume, "status.state") == "detached" for volume in volumes)
     attaches = has_detached and _runs_while_detached(cluster)
 
-    targets = _list(cluster, "BackupTarget")
-    attempts = _list(cluster, "Backup")
+    targets = _list_or_error(cluster, "BackupTarget")
+    attempts = _list_or_error(cluster, "Backup")
     if isinstance(attempts, K8shaError):
         subject = "the result of the newest Backup of each volume"
         judge.skipped(subject, f"cannot list the kind Backup: {attempts}")
@@ -106,10 +106,10 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
         own_jobs = [job for job in backup_jobs if _runs_for(job, volume)]
         problems: list[Finding] = []
         if own_jobs and (coverage.is_passed or coverage.is_inconclusive):
-            problems.extend(_target(volume, targets))
+            problems.extend(_backup_target_problems(volume, targets))
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
             if coverage.is_passed:
-                problems.extend(_last_backup(volume, own_jobs))
+                problems.extend(_overdue_backup(volume, own_jobs))
             if not problems:
                 problems.extend(_failed_backup(volume, newest.get(volume["metadata"]["name"])))
         judge.add(problems or [coverage])
@@ -122,7 +122,8 @@ def _runs_while_detached(cluster: Cluster) -> bool:
     return False
 
 
-def _list(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
+def _list_or_error(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
+    """Returns the objects of a kind, or the error if they cannot be listed."""
     try:
         return cluster.resource(API_VERSION, kind).list()
     except (ApiError, NotEvaluated) as error:
@@ -153,7 +154,9 @@ def _failed_backup(volume: Object, backup: Object | None) -> Iterator[Finding]:
         yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-failed")
 
 
-def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[Finding]:
+def _backup_target_problems(
+    volume: Object, targets: Sequence[Object] | K8shaError
+) -> Iterator[Finding]:
     """Yields a result if the BackupTarget of a volume is missing, not configured, unavailable or unreadable."""
     if isinstance(targets, K8shaError):
         yield Finding.inconclusive(volume, f"cannot list the kind BackupTarget: {targets}")
@@ -178,7 +181,7 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
         )
 
 
-def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
+def _overdue_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
     """Yields a result if a backup is overdue by the schedule of a job. A new volume or job has until its first run."""
     last = (volume.get("status") or {}).get("lastBackupAt")
     for job in jobs:
@@ -208,7 +211,7 @@ def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
             return
 
 
-def _saves(job: Object) -> bool:
+def _copies_volumes(job: Object) -> bool:
     """Whether a job copies volumes: one of `BACKUP_TASKS`, or a system backup that includes them."""
     spec = job["spec"]
     if spec.get("task") == SYSTEM_BACKUP:
@@ -256,12 +259,14 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
 def _labels(volume: Object) -> dict[str, str]:
     """Returns the labels that assign jobs to a volume. Longhorn puts a volume without any into the group ``default``
     (``FixupRecurringJob`` in ``datastore/longhorn.go``)."""
-    return {k: v for k, v in labels_of(volume).items() if k.startswith((JOB, GROUP))} or {
-        f"{GROUP}default": ENABLED
+    labels = {
+        key: value for key, value in labels_of(volume).items() if key.startswith((JOB, GROUP))
     }
+    return labels or {f"{GROUP}default": ENABLED}
 
 
 def _runs_for(job: Object, volume: Object) -> bool:
+    """Whether a job selects a volume, by its name or one of its groups. A system backup needs no label."""
     if job["metadata"]["namespace"] != volume["metadata"]["namespace"]:
         return False
     names = [

@@ -104,6 +104,7 @@ class FleetServices:
 
     @property
     def problems(self) -> dict[str, str]:
+        """Why each lost or unread cluster has no data, by its name."""
         return {**self.lost, **self.unread}
 
 
@@ -137,6 +138,7 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
 
 
 def _member(cluster: Cluster, cluster_id: str) -> Member:
+    """Reads the exports and imports of a cluster. ``cluster_id`` is its id from the plan, or empty."""
     discovery = cluster.client.discovery
     kinds = [discovery.by_plural(GROUP, plural) for plural in ("serviceexports", "serviceimports")]
     lists: list[dict[str, Object]] = []
@@ -146,7 +148,8 @@ def _member(cluster: Cluster, cluster_id: str) -> Member:
             {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in items}
         )
 
-    return Member(cluster_id or _identity(cluster), any(kinds), *lists)
+    exports, imports = lists
+    return Member(cluster_id or _identity(cluster), any(kinds), exports, imports)
 
 
 def _identity(cluster: Cluster) -> str:
@@ -183,29 +186,39 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
 
     for name, member in survey.members.items():
         for service, export in member.exports.items():
-            subject = _Subject("ServiceExport", service, name)
-            conditions = {
-                c["type"]: c for c in (export.get("status") or {}).get("conditions") or []
-            }
-            if "Valid" not in conditions:
-                judge.inconclusive(subject, "no controller has set the condition Valid")
-                continue
+            _judge_export(judge, _Subject("ServiceExport", service, name), export)
 
-            unmet = [
-                c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])
-            ]
-            problems = "; ".join(
-                f"{c['type']} is {c['status']} ({c.get('reason', '')}): {redact_text(c.get('message', ''))}"
-                for c in unmet
-            )
-            if unmet and all(c["status"] == "Unknown" for c in unmet):
-                judge.inconclusive(subject, problems)
-            else:
-                summary = problems or ", ".join(
-                    f"{k} is {c['status']}" for k, c in conditions.items()
-                )
-                code = "export-condition:" + ",".join(sorted(c["type"] for c in unmet))
-                judge.that(not unmet, subject, seen=summary, name=str(subject), code=code)
+
+def _judge_export(judge: Judge, subject: _Subject, export: Object) -> None:
+    reported = (export.get("status") or {}).get("conditions") or []
+    conditions = {condition["type"]: condition for condition in reported}
+    if "Valid" not in conditions:
+        judge.inconclusive(subject, "no controller has set the condition Valid")
+        return
+
+    # A condition of any other type may have any status.
+    unmet = [
+        condition
+        for kind, condition in conditions.items()
+        if kind in WANTED and condition["status"] != WANTED[kind]
+    ]
+    problems = "; ".join(map(_describe_condition, unmet))
+    if unmet and all(condition["status"] == "Unknown" for condition in unmet):
+        judge.inconclusive(subject, problems)
+        return
+
+    summary = problems or ", ".join(
+        f"{kind} is {condition['status']}" for kind, condition in conditions.items()
+    )
+    code = "export-condition:" + ",".join(sorted(condition["type"] for condition in unmet))
+    judge.that(not unmet, subject, seen=summary, name=str(subject), code=code)
+
+
+def _describe_condition(condition: Object) -> str:
+    message = redact_text(condition.get("message", ""))
+    return (
+        f"{condition['type']} is {condition['status']} ({condition.get('reason', '')}): {message}"
+    )
 
 
 @check(
@@ -264,6 +277,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
             subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync"
         )
 
+    # An import without a problem passes only if each id that it lists is that of exactly one cluster that was read.
     cluster_names = _names(survey, plan)
     ids = {name: member.id for name, member in survey.members.items()}
     shared = {ids[name] for name in duplicates(ids)}

@@ -67,15 +67,9 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
     pools = scope.objects(GROUP, "IPAddressPool")
     require(pools, "IPAddressPool")
-    daemon_sets = scope.objects("apps", "DaemonSet")
-    containers = [
-        container
-        for obj in daemon_sets
-        for container in obj["spec"]["template"]["spec"]["containers"]
-    ]
-    has_speakers = any(
-        re.search("metallb[/-]speaker", container.get("image", "")) for container in containers
-    )
+
+    # Without speakers, MetalLB only assigns addresses, and needs no advertisement.
+    has_speakers = _has_speakers(scope)
     has_advertisements = bool(advertisements(scope))
     valid = set[str]()
     for pool in pools:
@@ -89,6 +83,7 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
         if not mistakes:
             valid.add(name_of(pool))
 
+    # If a pool has failed, that finding already explains an invalid configuration.
     for state in scope.objects(GROUP, "ConfigurationState"):
         if value_at(state, "status.result") == "Invalid" and len(valid) == len(pools):
             message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
@@ -100,31 +95,43 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
             )
 
     reports_status = not cluster.capabilities.missing([f"kind:servicebgpstatuses.{GROUP}"])
-    speakers = defaultdict[tuple[str, str], set[str]](set)
-    for obj in (
-        *scope.objects(GROUP, "ServiceL2Status"),
-        *scope.objects(GROUP, "ServiceBGPStatus"),
-    ):
-        status = obj.get("status") or {}
-        speakers[status.get("serviceNamespace", ""), status.get("serviceName", "")].add(
-            status.get("node", "")
-        )
+    announcing = _announcing_nodes(scope)
+    for service in scope.objects("", "Service"):
+        if service["spec"].get("type") != "LoadBalancer":
+            continue
 
-    for service in (
-        s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"
-    ):
         if not value_at(service, "status.loadBalancer.ingress"):
             judge_mistakes(judge, service, service_mistakes(service, scope))
-        elif (
-            not has_advertisements or annotation_of(service, "ip-allocated-from-pool") not in valid
-        ):
+            continue
+
+        if not has_advertisements or annotation_of(service, "ip-allocated-from-pool") not in valid:
             continue  # another controller announces it, or its pool has failed
-        elif reports_status:
-            _judge_announcement(
-                judge, service, scope, speakers[service["metadata"]["namespace"], name_of(service)]
-            )
+
+        if reports_status:
+            nodes = announcing[service["metadata"]["namespace"], name_of(service)]
+            _judge_announcement(judge, service, scope, nodes)
         else:
             judge.skipped(service, "before version 0.15, MetalLB does not report all announcements")
+
+
+def _has_speakers(scope: Scope) -> bool:
+    """Whether a DaemonSet runs MetalLB's speaker, such as the image ``quay.io/metallb/speaker``."""
+    images = []
+    for daemon_set in scope.objects("apps", "DaemonSet"):
+        for container in daemon_set["spec"]["template"]["spec"]["containers"]:
+            images.append(container.get("image", ""))
+    return any(re.search("metallb[/-]speaker", image) for image in images)
+
+
+def _announcing_nodes(scope: Scope) -> defaultdict[tuple[str, str], set[str]]:
+    """Returns the nodes that report that they announce each Service, by its namespace and name."""
+    nodes = defaultdict[tuple[str, str], set[str]](set)
+    for kind in ("ServiceL2Status", "ServiceBGPStatus"):
+        for report in scope.objects(GROUP, kind):
+            status = report.get("status") or {}
+            service = (status.get("serviceNamespace", ""), status.get("serviceName", ""))
+            nodes[service].add(status.get("node", ""))
+    return nodes
 
 
 def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[str]) -> None:

@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
 
 DEFAULT_PORT = 9000
+# Matches "minio server" and "minio --certs-dir /certs server".
 _SERVER_COMMAND = re.compile(r"\bminio\s+(?:-\S+\s+(?:[^-\s]\S*\s+)?)*server\b")
+# Captures the port in "--address :9000", "MINIO_ADDRESS=0.0.0.0:9000" or "MINIO_API_PORT_NUMBER=9000".
 _ADDRESS = re.compile(
     r"(?:--address[=\s]+|\bMINIO_ADDRESS=)\S*:(\d+)|\bMINIO_API_PORT_NUMBER=(\d+)"
 )
@@ -37,17 +39,16 @@ def server_container(pod_spec: Object) -> Object | None:
     """Returns the container that runs ``minio server``: by its command, or by its image if that starts the server."""
     for container in pod_spec["containers"]:
         arguments = [*(container.get("command") or []), *(container.get("args") or [])]
-        is_minio_image = (
-            re.split(r"[:@]", container.get("image", "").rpartition("/")[2])[0] == "minio"
-        )
-        if _SERVER_COMMAND.search(" ".join(arguments)) or (
-            is_minio_image and (not arguments or "server" in arguments)
-        ):
+        name_and_tag = container.get("image", "").rpartition("/")[2]
+        is_minio_image = re.split(r"[:@]", name_and_tag)[0] == "minio"
+        image_starts_server = is_minio_image and (not arguments or "server" in arguments)
+        if _SERVER_COMMAND.search(" ".join(arguments)) or image_starts_server:
             return dict(container)
     return None
 
 
 def api_port(container: Object) -> int:
+    """Returns the port of a server's S3 API, from its arguments or its environment."""
     variables = [
         f"{variable['name']}={variable.get('value')}" for variable in container.get("env") or []
     ]
@@ -88,6 +89,7 @@ class Minio:
         return replace(client, url=f"{self.scheme}://{address}")
 
     def route(self) -> Route | None:
+        """Returns the route to the servers' S3 API through a Service, if there is one."""
         container = self.container(self.contact)
         services = self.cluster.resource("v1", "Service").list(self.namespace)
         return route_to(services, self.pods, self.layout.servers, container, api_port(container))
@@ -98,38 +100,40 @@ def discover(
 ) -> tuple[list[Minio], dict[ObjectRef, K8shaError]]:
     """Returns the deployments in the namespaces, or in all but the system namespaces, and the error of each server pod
     that belongs to none of them."""
-    by_namespace: dict[str, dict[str, Object]] = {}
-    for pod in (
-        pod
-        for namespace in namespaces or [""]
-        for pod in cluster.resource("v1", "Pod").list(namespace)
-    ):
-        namespace = pod["metadata"]["namespace"]
-        is_gone = is_terminated(pod) or is_being_deleted(pod)
-        if is_judged(namespace, namespaces) and not is_gone and server_container(pod["spec"]):
-            by_namespace.setdefault(namespace, {})[name_of(pod)] = pod
-
     deployments = list[Minio]()
     errors = dict[ObjectRef, K8shaError]()
-    for namespace, pods in by_namespace.items():
+    for namespace, pods in _server_pods(cluster, namespaces).items():
+        # One server reports all servers of its deployment, so the others need not be asked.
         assigned = set[str]()
         failed = {}
         for name in sorted(pods):
+            if name in assigned:
+                continue
             try:
-                if name not in assigned:
-                    deployments.append(
-                        Minio(cluster, namespace, pods, name, *_ask(cluster, pods, name))
-                    )
-                    assigned.update(deployments[-1].layout.servers)
+                scheme, layout = _ask(cluster, pods, name)
             except K8shaError as error:
                 failed[name] = error
+                continue
+            deployments.append(Minio(cluster, namespace, pods, name, scheme, layout))
+            assigned.update(layout.servers)
 
-        errors |= {
-            ObjectRef("Pod", name, namespace): error
-            for name, error in failed.items()
-            if name not in assigned
-        }
+        # A server that did not answer may have been reported by a later one.
+        for name, failure in failed.items():
+            if name not in assigned:
+                errors[ObjectRef("Pod", name, namespace)] = failure
     return deployments, errors
+
+
+def _server_pods(cluster: Cluster, namespaces: Collection[str]) -> dict[str, dict[str, Object]]:
+    """Returns the pods that run a MinIO server, by namespace and name."""
+    by_namespace: dict[str, dict[str, Object]] = {}
+    for requested in namespaces or [""]:  # "" lists all namespaces
+        for pod in cluster.resource("v1", "Pod").list(requested):
+            namespace = pod["metadata"]["namespace"]
+            is_gone = is_terminated(pod) or is_being_deleted(pod)
+            if is_judged(namespace, namespaces) and not is_gone and server_container(pod["spec"]):
+                by_namespace.setdefault(namespace, {})[name_of(pod)] = pod
+    return by_namespace
 
 
 def _local_client(cluster: Cluster, pod: Object, scheme: str) -> Client:
@@ -145,6 +149,7 @@ def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, 
     errors = []
 
     def pod_name(endpoint: str) -> str:
+        # The host is the pod's IP address, or a DNS name that starts with the pod's name.
         host = endpoint.rpartition(":")[0].strip("[]")
         return by_ip.get(host) or host.partition(".")[0]
 
@@ -158,6 +163,7 @@ def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, 
                 continue
 
             info = response["info"]
+            # A single server is the pod that was asked, whatever endpoint it reports.
             return scheme, Layout.parse(
                 info, pod_name if len(info["servers"]) > 1 else lambda _: name
             )

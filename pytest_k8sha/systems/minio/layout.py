@@ -1,4 +1,8 @@
-"""The erasure sets of a MinIO deployment and their quorums, from the output of ``mc admin info --json``."""
+"""The erasure sets of a MinIO deployment and their quorums, from the output of ``mc admin info --json``.
+
+MinIO spreads each object over the drives of one erasure set. A set of 8 drives with parity 2 (``EC:2``) needs 6
+of them for reads and writes. If half of the drives are parity, a write needs one more than a read.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +14,11 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Layout:
-    """``sets`` has the number of drives of each server, for each erasure set. ``unhealthy`` describes the servers and
-    drives that are offline or healing. ``paths`` has the server and folder of each drive."""
+    """The servers and drives of one deployment.
+
+    ``sets`` has the number of drives of each server, for each erasure set. ``unhealthy`` describes the servers
+    and drives that are offline or healing. ``paths`` has the server and folder of each drive.
+    """
 
     servers: tuple[str, ...]
     sets: tuple[Counter[str], ...]
@@ -21,7 +28,10 @@ class Layout:
 
     @classmethod
     def parse(cls, info: Mapping[str, Any], pod_name: Callable[[str], str]) -> Layout:
-        """``pod_name`` maps the endpoint of a server to its pod. Raises `KeyError` if a field is missing."""
+        """Reads the ``info`` field of the output.
+
+        ``pod_name`` maps the endpoint of a server to its pod. Raises `KeyError` if a field is missing.
+        """
         sets: dict[tuple[int, int], Counter[str]] = {}
         servers = []
         unhealthy = []
@@ -35,7 +45,8 @@ class Layout:
 
             for drive in server.get("drives") or []:
                 sets.setdefault((drive["pool_index"], drive["set_index"]), Counter())[name] += 1
-                paths += [(name, drive["path"])] if drive.get("path") else []
+                if drive.get("path"):
+                    paths.append((name, drive["path"]))
                 if drive["state"] != "ok" or drive.get("healing"):
                     unhealthy.append(
                         f"a drive of {name} is {'healing' if drive.get('healing') else drive['state']}"

@@ -95,6 +95,7 @@ def lose_servers(
     for pod, error in errors.items():
         judge.inconclusive(pod, str(error))
 
+    # Independent servers behind one Service each count as a deployment. The findings of the first cover the others.
     reported: set[tuple[str, str]] = set()
     for minio in deployments:
         try:
@@ -122,6 +123,7 @@ def _run_experiment(minio: Minio, judge: Judge, limit: float, folder: Path) -> l
     if reasons:
         raise Inconclusive(f"no server was stopped, because {'; '.join(reasons[:3])}")
 
+    # The client runs in a server that is never stopped.
     survivor = next(server for server in layout.servers if server not in layout.victims())
     address = route.address if route else ""
     with temporary_bucket(minio, [survivor], address) as bucket:

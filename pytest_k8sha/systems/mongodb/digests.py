@@ -1,4 +1,9 @@
-"""Digests of collections. The server computes them, so no document leaves it. The oplog dates them."""
+"""Digests of collections. The server computes them, so no document leaves it. The oplog dates them.
+
+A digest is the sum of the hashes of all documents, so their order does not matter. About one document in ``16 **
+width`` is also sampled. The hash of its ``_id`` decides that, so an original and its restored copy sample the
+same documents.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -31,13 +36,15 @@ class Collection:
 def _aggregate(
     session: MongoSession, name: str, pipeline: list[Document], timeout: float
 ) -> list[Document]:
+    """Runs a pipeline on ``DATABASE.COLLECTION``, and returns the first batch of results."""
     database, _, collection = name.partition(".")
     command = {
         "aggregate": collection,
         "pipeline": pipeline,
         "cursor": {"batchSize": MAX_RESULTS + 1},
     }
-    command |= {"hint": {"$natural": -1}} if name == OPLOG else {}
+    if name == OPLOG:
+        command |= {"hint": {"$natural": -1}}  # newest first
     reply = session.run(
         command | {"allowDiskUse": True, "maxTimeMS": int(timeout * 1000)}, database
     )
@@ -108,6 +115,7 @@ def _digest(session: MongoSession, name: str, width: int, timeout: float) -> Col
         },
         {"$set": {"digest": {"$toString": "$digest"}}},
     ]
+    # $group returns no row for an empty collection.
     [row] = _aggregate(session, name, pipeline, timeout) or [
         {"rows": 0, "digest": "0", "sampled": []}
     ]
@@ -135,6 +143,7 @@ def dated(
     if not oldest:
         return tables
 
+    # Writes before this time are unknown: the oplog that was read starts here, or the result was cut off here.
     horizon = max(seconds(entry["time"]) for entry in (oldest + writes[MAX_RESULTS - 1 :]))
     times: dict[int, dict[str, float]] = defaultdict(dict)
     for write in writes:
@@ -164,6 +173,7 @@ def _last_writes(tables: Mapping[str, Table]) -> list[Document]:
             {"$cond": [_is_sampled(modulus), {"$toString": "$key"}, "other"]},
         ]
     }
+    # The oplog has one entry for the writes of a transaction. "c" marks a command, and "n" an entry without a write.
     in_transaction = {"$and": [{"$eq": ["$op", "c"]}, {"$isArray": "$o.applyOps"}]}
     return [
         {"$match": {"op": {"$ne": "n"}}},

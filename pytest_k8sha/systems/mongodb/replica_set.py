@@ -33,7 +33,10 @@ STANDALONE = Replication(
 
 
 def identifiers(hello: Document) -> frozenset[str]:
-    """The name alone does not identify a replica set, since most are called rs0."""
+    """Returns ``SET/HOST`` for each member in a reply to ``hello``, except for loopback addresses.
+
+    The name alone does not identify a replica set, since most are called rs0.
+    """
     hosts = [host for key in ("hosts", "passives") for host in hello.get(key, [])]
     return frozenset(
         f"{hello['setName']}/{host}" for host in hosts if not host.startswith(("localhost", "127."))
@@ -55,6 +58,7 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
     voters = [member for member in members if member.get("votes", 1)]
     can_fail_over = _can_fail_over(voters, hello["me"])
     w, source = _write_concern(hello, settings, voters, defaults)
+    # A string is "majority" or a custom write concern.
     synchronous = len(members) > 1 and (isinstance(w, str) or w > 1)
 
     if len(members) <= 1:
@@ -169,7 +173,10 @@ def _with_info(reason: str, member: Document) -> str:
 
 
 def seconds(date: datetime | str | Document) -> float:
-    """PyMongo returns a datetime, mongo a string, and mongosh ``{"$date": …}``."""
+    """Converts a date in a reply to seconds since the epoch.
+
+    PyMongo returns a datetime, mongo a string, and mongosh ``{"$date": …}``.
+    """
     if isinstance(date, dict):
         return seconds(date["$date"])
     return (

@@ -68,6 +68,7 @@ def _flag(container: Container, *names: str) -> str | None:
 
 
 def _is_on(container: Container, *names: str) -> bool:
+    """Whether one of the boolean flags is given, and is not set to false."""
     return any(_flag(container, name) not in {None, "false"} for name in names)
 
 
@@ -76,10 +77,12 @@ def config_path(container: Container) -> str | None:
 
 
 def config_file(container: Container) -> File | None:
+    """Returns the mounted file that ``--config`` names, or None if it is not known."""
     return next((file for file in container.files if file.path == config_path(container)), None)
 
 
 def container_mistakes(container: Container) -> Iterator[Finding]:
+    """Yields what a webhook container lets through, by its flags and its configuration."""
     at = container.location / ("args" if container.spec.get("args") else "command")
     if _flag(container, "--validate") == "false":
         message = "with --validate=false, Polaris denies nothing"
@@ -114,6 +117,7 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
 
 
 def _line_of(at: FieldPath, text: str, key: str) -> FieldPath:
+    """Returns the location of the first line of ``text`` that sets ``key``, or else ``at``."""
     match = re.search(rf"^[ -]*{re.escape(key)}:", text, re.MULTILINE)
     if not match:
         return at
@@ -121,6 +125,7 @@ def _line_of(at: FieldPath, text: str, key: str) -> FieldPath:
 
 
 def _settings(container: Container, config: Object, file: File) -> Iterator[Finding]:
+    """Yields the settings of a configuration file that Polaris rejects or ignores."""
     checks = config.get("checks") or {}
     custom = config.get("customChecks") or {}
     for name, severity in checks.items():
@@ -133,13 +138,16 @@ def _settings(container: Container, config: Object, file: File) -> Iterator[Find
                 f"unknown-severity:{name}", at, message, "write danger to deny violations"
             )
 
+        # Polaris has more checks than those listed here, so only a near miss counts as a misspelling.
         if name not in {*ISOLATING, *custom} and (
             near := get_close_matches(name, ISOLATING, n=1, cutoff=0.88)
         ):
             message = f"Polaris has no check {name}, and answers each request with an error"
             yield POLICY_NOT_LOADED.failed(f"unknown-check:{name}", at, message, f"write {near[0]}")
 
-    for name in (name for name in custom if name not in checks):
+    for name in custom:
+        if name in checks:
+            continue
         message = f"Polaris does not start, because the custom check {name} has no severity"
         at = _line_of(file.location, file.text, name)
         yield POLICY_NOT_LOADED.failed(f"no-severity:{name}", at, message, "add it under checks")
@@ -154,6 +162,10 @@ def _settings(container: Container, config: Object, file: File) -> Iterator[Find
 
 
 def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Iterator[Finding]:
+    """Yields the `ISOLATING` checks that deny nothing, and the first exemption that applies in every namespace.
+
+    ``text`` is the configuration file, and is empty for the default configuration.
+    """
     checks = config.get("checks") or {}
     admitted = [name for name in ISOLATING if checks.get(name) != "danger"]
     if admitted:
@@ -166,6 +178,7 @@ def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Ite
     denying = {name for name in ISOLATING if name not in admitted}
     for exemption in config.get("exemptions") or []:
         names = exemption.get("controllerNames") or exemption.get("containerNames")
+        # An exemption without rules covers all checks.
         rules = sorted(denying.intersection(exemption.get("rules") or denying))
         if rules and not exemption.get("namespace"):
             workloads = (
@@ -183,7 +196,10 @@ def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Ite
 
 @lint_rule(POLICY_GAP, kinds=[("admissionregistration.k8s.io", "ValidatingWebhookConfiguration")])
 def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
-    """Polaris skips a pod whose owner exists and has the same containers, so it must see each kind of owner."""
+    """Reports the kinds of workload that are not sent to the webhook.
+
+    Polaris skips a pod whose owner exists and has the same containers, so it must see each kind of owner.
+    """
     for index, webhook in enumerate(configuration.get("webhooks") or []):
         if webhook["name"] != WEBHOOK:
             continue

@@ -43,9 +43,11 @@ def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, images=["postgres"])
 def _replicas(server: Container) -> Iterator[Finding]:
-    for init in server.pod.containers if server_of(server) else ():
-        for command in init.scripts[0].runs("pg_basebackup") if init.is_init and init.argv else ():
-            yield from _clone(server, init, command)
+    if server_of(server):
+        for init in server.pod.containers:
+            if init.is_init and init.argv:
+                for command in init.scripts[0].runs("pg_basebackup"):
+                    yield from _clone(server, init, command)
 
 
 def _clone(server: Container, init: Container, command: Command) -> Iterator[Finding]:

@@ -30,7 +30,10 @@ _check = partial(check, impact="observe", controls=CONTROLS)
 
 
 def _scope(cluster: Cluster) -> Scope:
-    """Lists each kind when a rule first needs it."""
+    """Returns the cluster's objects in the form that the lint rules read.
+
+    Lists each kind when a rule first needs it.
+    """
 
     @cache
     def objects(group: str, kind: str) -> list[Object]:
@@ -48,6 +51,8 @@ def _scope(cluster: Cluster) -> Scope:
 
 
 def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Object]:
+    """Returns the objects of these kinds in the namespaces, or in all. The check is not evaluated if there are
+    none."""
     objects = [obj for kind in kinds for obj in scope.objects(GROUP, kind)]
     objects = [
         obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces
@@ -68,11 +73,11 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
     return problems
 
 
-def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> None:
+def _report(judge: Judge, obj: Object, problems: list[Problem], passed_message: str) -> None:
     for problem in problems:
         judge.failed(obj, seen=str(problem), remedy=problem.remedy, code=problem.code)
     if not problems:
-        judge.passed(obj, good)
+        judge.passed(obj, passed_message)
 
 
 @_check(
@@ -222,6 +227,7 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
 
 
 def status_problems(server: Object) -> Iterator[Problem]:
+    """Yields what the conditions of a Prometheus or a ThanosRuler report as wrong, or that they are missing."""
     for name in ("Available", "Reconciled"):
         state = condition(server, name)
         generation = server["metadata"].get("generation", 0)

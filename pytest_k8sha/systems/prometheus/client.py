@@ -36,26 +36,35 @@ class _NotServed(Inconclusive):
 
 @dataclass
 class Client:
-    """``complete`` are the parameters with which the server refuses to return a partial result."""
+    """Queries one Prometheus or Thanos server. A request that fails raises `Inconclusive`.
+
+    ``complete`` holds the query parameters that make the server refuse to return a partial result.
+    """
 
     url: str
     token: str = field(default="", repr=False)
     complete: Mapping[str, str] = field(default_factory=dict)
 
     def evaluate(self, query: str) -> list[MetricSample]:
+        """Runs an instant query. Raises `Inconclusive` on a warning, because series may then be missing."""
         samples, warnings = self._request("query", _samples, query=query, **self.complete)
         if warnings:
             raise Inconclusive(f"the response of {self.url} may be incomplete: {warnings[0]}")
         return samples
 
     def data_age(self, query: str, labels: Iterable[str]) -> float | None:
+        """Returns the age in seconds of the stalest data that a query reads, or None if it finds no series.
+
+        Series are grouped by ``labels``, cluster and job. A group is as old as its newest sample.
+        """
         grouping = ", ".join(
             promql.label_text(label) for label in sorted({*labels, *_SOURCE_LABELS} - {"__name__"})
         )
-        ages = []
         root = promql.parse(query)
         ranges = [node for node in promql.walk(root) if isinstance(node, ast.MatrixSelector)]
         window = max((int(node.range.total_seconds()) for node in ranges), default=0)
+
+        ages = []
         for selector in dict.fromkeys(map(promql.selector_text, promql.current_selectors(root))):
             oldest = self.evaluate(f"max(time() - max by ({grouping}) (timestamp({selector})))")
             if oldest:
@@ -65,37 +74,51 @@ class Client:
         return max(ages, default=None)
 
     def cluster_ages(self, label: str, selector: str = "") -> ClusterAges:
+        """Returns the age in seconds of the newest sample for each value of ``label``, which names the clusters.
+
+        Reads the series of ``selector``, by default ``up``. The ``up`` of a target that is down does not count.
+        """
         # The line breaks end a comment in the user's selector.
         query = f"time() - max by ({label}, job) (timestamp(\n{selector or 'up'}\n) unless up == 0)"
+        # A partial result is accepted here, and its warnings go to the caller.
         samples, warnings = self._request("query", _samples, query=query)
         ages: dict[str, float] = {}
         for sample in samples:
-            if sample.labels.get("job") not in self._federation_jobs:
-                value = sample.labels.get(label, "")
-                ages[value] = min(max(sample.value, 0.0), ages.get(value, inf))
+            if sample.labels.get("job") in self._federation_jobs:
+                continue
+            cluster = sample.labels.get(label, "")
+            age = max(sample.value, 0.0)  # negative if the sender's clock is ahead
+            ages[cluster] = min(age, ages.get(cluster, inf))
         return ClusterAges(ages, warnings)
 
     @cached_property
     def _federation_jobs(self) -> set[str]:
-        """The ``up`` of such a job is fresh, and may name a cluster, even if the job brings no series."""
+        """The jobs that scrape ``/federate`` of another Prometheus.
+
+        The ``up`` of such a job is fresh, and may name a cluster, even if the job brings no series.
+        """
 
         def jobs(data: Any) -> set[str]:
             targets = data["activeTargets"] or []
             return {
-                t["labels"]["job"]
-                for t in targets
-                if urlsplit(t["scrapeUrl"]).path.endswith("/federate")
+                target["labels"]["job"]
+                for target in targets
+                if urlsplit(target["scrapeUrl"]).path.endswith("/federate")
             }
 
         try:
-            return self._request("targets", jobs, state="active")[0]
+            names, _ = self._request("targets", jobs, state="active")
         except _NotServed:
             return set()
+        return names
 
     def rules(self) -> list[LoadedRule]:
-        return self._request("rules", _rules)[0]
+        """Returns the alerting and recording rules that the server has loaded."""
+        rules, _ = self._request("rules", _rules)
+        return rules
 
     def reload_problem(self) -> str:
+        """Describes a failed reload of the configuration. Returns "" if the server reports none."""
         try:
             succeeded, _ = self._request(
                 "status/runtimeinfo", lambda data: data.get("reloadConfigSuccess")
@@ -111,6 +134,7 @@ class Client:
     def missing_series(
         self, rules: Sequence[LoadedRule], history: float, optional: str
     ) -> list[list[MissingSeries]]:
+        """Returns, for each rule, the series that it reads and that did not exist in the last ``history`` seconds."""
         start = f"{clock.wall().timestamp() - history:.0f}"
         names, warnings = self._request(
             "label/__name__/values", lambda data: set(data or ()), start=start
@@ -129,7 +153,7 @@ class Client:
     def _request(
         self, path: str, read: Callable[[Any], T], **parameters: str
     ) -> tuple[T, list[str]]:
-        """Returns what ``read`` makes of the response's data, and the warnings."""
+        """Sends a GET request to the API. Returns what ``read`` makes of the response's data, and the warnings."""
         url = f"{self.url}/api/v1/{path}"
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
@@ -161,6 +185,7 @@ class Client:
 
 
 def _samples(data: Any) -> list[MetricSample]:
+    """Returns the samples of an instant query. The API sends each value as ``[timestamp, "number"]``."""
     if data["resultType"] == "scalar":
         return [MetricSample({}, float(data["result"][1]))]
     return [

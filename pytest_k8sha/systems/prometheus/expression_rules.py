@@ -1,4 +1,8 @@
-"""Follows labels and values through an expression, and finds the parts that cannot work."""
+"""Follows labels and values through an expression, and finds the parts that cannot work.
+
+The analysis goes from the selectors upwards, and computes a `Series` for each node: the labels and values that
+its result can have. For example, ``count(up)`` is at least 1, so ``count(up) == 0`` is never true.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +23,7 @@ if TYPE_CHECKING:
 
 RATES = frozenset({"rate", "irate", "increase", "resets"})
 ABSENT = frozenset({"absent", "absent_over_time"})
+# The lowest and highest value that each function can return.
 _RANGES = {
     **dict.fromkeys([*RATES, "changes", "sqrt", "stddev_over_time"], (0, inf)),
     "count_over_time": (1, inf),
@@ -27,6 +32,7 @@ _RANGES = {
     "hour": (0, 23),
     "day_of_week": (0, 6),
 }
+# The functions whose values stay within the range of their argument.
 _SAME_RANGE = frozenset(
     {
         "label_replace",
@@ -59,6 +65,7 @@ class Analysis:
     mistakes: list[Finding] = field(default_factory=list)
 
     def series(self, node: ast.Expr) -> Series:
+        """Returns what is known about the result of a node, and adds the mistakes in it to ``mistakes``."""
         if isinstance(node, ast.VectorSelector):
             self.mistakes += selector_rules.mistakes_of(node, self.recorded, self.at)
             return selector_rules.series_of(node, self.recorded)
@@ -74,7 +81,8 @@ class Analysis:
         if isinstance(node, ast.BinaryExpr):
             return self._binary(node, *operands)
         if isinstance(node, ast.UnaryExpr):
-            return operands[0].between(-operands[0].high, -operands[0].low)
+            operand = operands[0]
+            return operand.between(-operand.high, -operand.low)
 
         return operands[0] if operands else Series(is_scalar=True)
 
@@ -93,12 +101,13 @@ class Analysis:
         if name in RATES:
             argument = promql.unwrap(node.args[0])
             self._check_counter(name, argument)
-            # unlike a subquery, a plain range filters no samples.
+            # Unlike a subquery, a plain range filters no samples.
             if isinstance(argument, ast.MatrixSelector):
                 series = replace(series, is_conditional=False)
         elif name == "histogram_quantile":
             self._check_histogram(node, *arguments)
         elif name in {"label_replace", "label_join"}:
+            # The second argument is the label that the function sets.
             series = series.setting([getattr(promql.unwrap(node.args[1]), "val", "")])
 
         if name in {"histogram_quantile", "histogram_fraction"}:
@@ -111,6 +120,7 @@ class Analysis:
         return series.between(*_RANGES.get(name, ()))
 
     def _check_counter(self, function: str, argument: ast.Expr) -> None:
+        """Reports a function for counters, such as ``rate``, that is applied to a known gauge."""
         name = (
             promql.metric_name(argument.vector_selector)
             if isinstance(argument, ast.MatrixSelector)
@@ -123,7 +133,10 @@ class Analysis:
             )
 
     def _check_cgroups(self, node: ast.AggregateExpr, series: Series) -> None:
-        """The kubelet has a series for each container, and one without a container for the whole pod."""
+        """Reports a sum that counts containers twice.
+
+        The kubelet has a series for each container, and one without a container for the whole pod.
+        """
         is_compound = any(
             isinstance(n, (ast.BinaryExpr, ast.AggregateExpr)) for n in promql.walk(node.expr)
         )
@@ -159,6 +172,7 @@ class Analysis:
             )
 
     def _binary(self, node: ast.BinaryExpr, left: Series, right: Series) -> Series:
+        """Returns the result of a set operator, an arithmetic operator or a comparison."""
         operator = str(node.op)
         modifier = node.modifier
         if operator == "or":
@@ -171,10 +185,13 @@ class Analysis:
             result = self._match(node, left, right)
         if operator in {"and", "unless"}:
             return replace(left, is_conditional=True, is_never_empty=False)
-        if operator not in MIRRORED:
+
+        if operator not in MIRRORED:  # arithmetic
             if operator == "-" and not left.is_scalar and self._is_same(node):
                 return result.between(0, 0)
             return result.between(*left.calculate(operator, right))
+
+        # A comparison. With `bool` it returns 0 or 1, and otherwise it filters the vector.
         if modifier and modifier.return_bool:
             return result.between(0, 1)
         if left.is_scalar:
@@ -182,6 +199,7 @@ class Analysis:
         if left.compare(operator, right) is False:
             self._report_impossible(node, operator, left, right)
             return replace(result.between(), is_conditional=True, is_never_empty=False)
+        # `== 1` and `> 0` keep only the current state of a metric such as kube_pod_status_phase.
         if (operator, right.low, right.high) in {("==", 1, 1), (">", 0, 0)}:
             result = replace(result, varying=result.varying - _state_labels(node.lhs))
 
@@ -190,6 +208,7 @@ class Analysis:
     def _report_impossible(
         self, node: ast.BinaryExpr, operator: str, left: Series, right: Series
     ) -> None:
+        """Reports a comparison that is never true, with a specific remedy for the common causes."""
         threshold = (
             f"{right.low:g}" if right.low == right.high else f"a value that is {right.range_text}"
         )
@@ -329,7 +348,10 @@ def _state_labels(node: ast.Expr) -> set[str]:
 
 
 def _absent(argument: ast.Expr) -> Series:
-    """The result has the labels that the selector compares with ``=``."""
+    """Returns the result of ``absent(argument)``.
+
+    The result has the labels that the selector compares with ``=``.
+    """
     selector = argument.vector_selector if isinstance(argument, ast.MatrixSelector) else argument
     if not isinstance(selector, ast.VectorSelector):
         return Series(
@@ -348,8 +370,10 @@ def _absent(argument: ast.Expr) -> Series:
 
 
 def _aggregate(node: ast.AggregateExpr, series: Series) -> Series:
+    """Returns the result of an aggregation of ``series``."""
     operator = str(node.op)
     modifier = node.modifier
+    # These select series, and keep their labels and values.
     if operator in {"topk", "bottomk", "limitk", "limit_ratio"}:
         return replace(series, varying=frozenset())
     if modifier and modifier.type == ast.AggModifierType.Without:

@@ -30,12 +30,16 @@ _ALERTMANAGERS = {
 
 def servers_for(obj: Object, scope: Scope) -> list[Object]:
     """Returns the objects that could select a rule or monitor."""
-    return [server for kind in SELECTED_BY[obj["kind"]][1] for server in scope.objects(GROUP, kind)]
+    _, kinds = SELECTED_BY[obj["kind"]]
+    return [server for kind in kinds for server in scope.objects(GROUP, kind)]
 
 
 def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
-    """Empty if the server selects the object, or may do so by the labels of a Namespace that is not in the scope."""
-    prefix = SELECTED_BY[obj["kind"]][0]
+    """Returns why a server does not load a rule or monitor.
+
+    Empty if the server selects the object, or may do so by the labels of a Namespace that is not in the scope.
+    """
+    prefix, _ = SELECTED_BY[obj["kind"]]
     spec = server.get("spec") or {}
     namespace = obj["metadata"]["namespace"]
     selector = spec.get(f"{prefix}Selector")
@@ -55,9 +59,10 @@ def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
             return ""
         return f"{name} has no {prefix}NamespaceSelector, so it reads only its own namespace"
 
-    home = scope.by_name("", "Namespace").get(namespace)
-    if home:
-        labels = {"kubernetes.io/metadata.name": namespace, **labels_of(home)}
+    namespace_object = scope.by_name("", "Namespace").get(namespace)
+    if namespace_object:
+        # The API server adds this label to every Namespace, so a manifest need not have it.
+        labels = {"kubernetes.io/metadata.name": namespace, **labels_of(namespace_object)}
         if selects(namespace_selector, labels):
             return ""
         return f"the {prefix}NamespaceSelector of {name} excludes it"
@@ -70,9 +75,11 @@ def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
     at = FieldPath(obj, ("metadata", "name"))
     reasons = [why_not_selected(server, obj, scope) for server in servers]
 
+    # A server outside this scope may select the object too.
     refs = {ObjectRef.of(server) for server in servers}
     others: list[Object] = []
-    for kind in SELECTED_BY[obj["kind"]][1]:
+    _, server_kinds = SELECTED_BY[obj["kind"]]
+    for kind in server_kinds:
         found = scope.anywhere(GROUP, kind)
         others.extend(server for server in found if ObjectRef.of(server) not in refs)
 
@@ -93,10 +100,12 @@ def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def rule_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes in the groups of a PrometheusRule."""
     return rule_groups.mistakes_of(obj.get("spec") or {}, FieldPath(obj, ("spec",)), scope)
 
 
 def has_alerts(obj: Object) -> bool:
+    """Whether a PrometheusRule has an alerting rule."""
     groups = mappings(obj.get("spec"), "groups")
     return any(rule.get("alert") for _, group in groups for _, rule in mappings(group, "rules"))
 
@@ -125,24 +134,26 @@ def server_mistakes(server: Object, scope: Scope) -> Iterator[Finding]:
         spec.get("scrapeInterval", "30s"), spec.get("scrapeTimeout"), at / "scrapeTimeout"
     )
     labels = list(spec.get("externalLabels") or {})
+    # The operator adds the external label `prometheus`, unless this field renames it or is empty.
     if spec.get("prometheusExternalLabelName") != "":
         labels.append(spec.get("prometheusExternalLabelName") or "prometheus")
 
-    for index, source in (
-        mappings(spec, "remoteRead") if labels and not spec.get("remoteWrite") else ()
-    ):
-        yield from scrape_rules.remote_read(
-            source, "filterExternalLabels", labels, at / "remoteRead" / index
-        )
+    if labels and not spec.get("remoteWrite"):
+        for index, source in mappings(spec, "remoteRead"):
+            yield from scrape_rules.remote_read(
+                source, "filterExternalLabels", labels, at / "remoteRead" / index
+            )
 
 
 def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Finding]:
+    """Yields the mistakes of a ServiceMonitor or a PodMonitor, and of each of its endpoints."""
     spec = monitor.get("spec") or {}
     at = FieldPath(monitor, ("spec",))
     kind = monitor["kind"]
     key = "endpoints" if kind == "ServiceMonitor" else "podMetricsEndpoints"
     yield from fields.check(spec, kind, at, INVALID_CONFIGURATION)
-    for name in ("selector", key) if kind == "ServiceMonitor" else ("selector",):
+    required = ("selector", key) if kind == "ServiceMonitor" else ("selector",)
+    for name in required:
         if name not in spec:
             message = f"spec.{name} is missing, so the API server rejects the object unless a patch adds it"
             yield INVALID_CONFIGURATION.failed(

@@ -12,6 +12,7 @@ import promql_parser as ast
 MAX_OPERATORS = 250
 """The library overflows the stack of the process on a deeply nested expression."""
 
+# A string in double quotes, single quotes or backticks, or a comment.
 _TEXT = re.compile(r""""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`[^`]*`|#[^\n]*""")
 _OPERATOR = re.compile(r"[-+*/%^(<>]|[=!]=|\b(?:and|or|unless|atan2)\b", re.IGNORECASE)
 _UNSUPPORTED = {
@@ -82,7 +83,8 @@ def _why_unsupported(code: str, error: str) -> str:
 
 
 def compile_regex(pattern: str) -> re.Pattern[str] | None:
-    """Returns None if Python cannot read a regular expression of Go in the same way."""
+    """Compiles a regular expression of Go. Returns None if Python cannot read it in the same way."""
+    # Python has no POSIX classes, such as [[:alpha:]].
     if "[:" in pattern:
         return None
 
@@ -96,9 +98,11 @@ def compile_regex(pattern: str) -> re.Pattern[str] | None:
 
 def regex_problem(pattern: str) -> str:
     """Returns why Go certainly rejects a regular expression; empty if it may accept it."""
+    # Go takes the text after \Q literally.
     if "\\Q" in pattern:
         return ""
 
+    # Replace each escape and each character class with a letter, so that only real operators remain.
     code = re.sub(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\]", "x", pattern)
     if re.search(r"\(\?<?[=!]", code):
         return "RE2 has no lookahead or lookbehind"
@@ -110,6 +114,7 @@ def regex_problem(pattern: str) -> str:
 
 
 def children(node: ast.Expr) -> list[ast.Expr]:
+    """Returns the operands or arguments of an expression."""
     if isinstance(node, ast.BinaryExpr):
         return [node.lhs, node.rhs]
     if isinstance(node, ast.Call):
@@ -125,6 +130,7 @@ def children(node: ast.Expr) -> list[ast.Expr]:
 
 
 def walk(node: ast.Expr) -> Iterator[ast.Expr]:
+    """Yields an expression and all expressions inside it, each before its children."""
     yield node
     for child in children(node):
         yield from walk(child)
@@ -150,10 +156,13 @@ def matchers(selector: ast.VectorSelector) -> list[tuple[str, str, str]]:
 
 
 def metric_name(selector: ast.VectorSelector) -> str:
-    """Empty if the selector does not name exactly one metric."""
-    return selector.name or next(
-        (v for label, op, v in matchers(selector) if (label, op) == ("__name__", "=")), ""
-    )
+    """Returns the metric of ``up`` or ``{__name__="up"}``. Empty if the selector does not name exactly one."""
+    if selector.name:
+        return selector.name
+    for label, operator, value in matchers(selector):
+        if (label, operator) == ("__name__", "="):
+            return value
+    return ""
 
 
 def accepts(operator: str, pattern: str, value: str) -> bool | None:
@@ -161,11 +170,11 @@ def accepts(operator: str, pattern: str, value: str) -> bool | None:
     if operator in {"=", "!="}:
         return (pattern == value) == (operator == "=")
 
-    regex = (
-        compile_regex(pattern)
-        if len(pattern) < 200 and not re.search(r"\)[*+{]", pattern)
-        else None
-    )
+    # Unlike Go, Python backtracks, and can take exponential time on a repeated group such as (a+)+.
+    if len(pattern) >= 200 or re.search(r"\)[*+{]", pattern):
+        return None
+
+    regex = compile_regex(pattern)
     if regex is None:
         return None
 
@@ -199,6 +208,7 @@ def current_selectors(node: ast.Expr) -> list[ast.VectorSelector]:
 
 
 def label_text(label: str) -> str:
+    """Returns a label's name as PromQL, in quotes if it needs them."""
     if re.fullmatch(r"[A-Za-z_]\w*", label, re.ASCII):
         return label
     return json.dumps(label, ensure_ascii=False)

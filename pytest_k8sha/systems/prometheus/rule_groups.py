@@ -23,7 +23,10 @@ LOOKBACK = 300
 
 
 def mistakes_of(document: Any, at: FieldPath, scope: Scope) -> Iterator[Finding]:
-    """``document`` has the key ``groups``. ``at`` has a path if it is the spec of a PrometheusRule."""
+    """Yields the mistakes of all groups and rules. Each message about a rule starts with that rule's name.
+
+    ``document`` has the key ``groups``. ``at`` has a path if it is the spec of a PrometheusRule.
+    """
     context = context_of(scope)
     if not at.path:
         context.add_rules(document)
@@ -55,6 +58,7 @@ def mistakes_of(document: Any, at: FieldPath, scope: Scope) -> Iterator[Finding]
 
 
 def _rule(rule: Object, interval: float, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
+    """Yields the mistakes of one rule. ``interval`` is that of its group in seconds, or 0 if it sets none."""
     yield from _structure(rule, at)
     try:
         root = promql.parse(str(rule.get("expr", "")))
@@ -82,13 +86,14 @@ def _rule(rule: Object, interval: float, context: RuleContext, at: FieldPath) ->
     analysis = Analysis(at / "expr", context.recorded | replaced if replaced else context.recorded)
     series = analysis.series(root)
     yield from analysis.mistakes
-    yield from _gaps(rule, root, interval, at)
+    yield from _interval_mistakes(rule, root, interval, at)
     yield from _quota_ratio(root, at / "expr")
     if rule.get("alert"):
         yield from alert_rules.mistakes_of(rule, root, series, context, at)
 
 
 def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
+    """Yields the mistakes in the fields of a rule, apart from its expression."""
     yield from fields.check(rule, "rule", at, INVALID_RULE)
     if bool(rule.get("alert")) == bool(rule.get("record")):
         yield INVALID_RULE.failed(
@@ -101,10 +106,12 @@ def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
                     "alert-field", at / key, f"a recording rule cannot have {key}", "remove it"
                 )
 
-        if not re.fullmatch(r"[A-Za-z_:][\w:]*", name := str(rule["record"]), re.ASCII):
+        name = str(rule["record"])
+        if not re.fullmatch(r"[A-Za-z_:][\w:]*", name, re.ASCII):
             message = "the name is not a valid metric name"
             is_fatal = "{" in name or "}" in name
-            message += "" if is_fatal else " before Prometheus 3"
+            if not is_fatal:
+                message += " before Prometheus 3"
             remedy = "use only letters, digits, underscores and colons"
             yield INVALID_RULE.failed(
                 "metric-name", at / "record", message, remedy, None if is_fatal else "warning"
@@ -113,6 +120,7 @@ def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             location = at / section / key
+            # The schema of a PrometheusRule requires strings, while a rule file may have a number here.
             if at.path[0] == "spec" and not isinstance(text, str):
                 yield INVALID_RULE.failed(
                     "wrong-type", location, f"the value of {key} is not a string", "quote it"
@@ -131,7 +139,10 @@ def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
                 yield INVALID_RULE.failed("label-name", location, message, remedy, "warning")
 
 
-def _gaps(rule: Object, root: ast.Expr, interval: float, at: FieldPath) -> Iterator[Finding]:
+def _interval_mistakes(
+    rule: Object, root: ast.Expr, interval: float, at: FieldPath
+) -> Iterator[Finding]:
+    """Reports a group that runs so rarely that a recorded series has gaps, or that a rate misses samples."""
     if rule.get("record") and interval > LOOKBACK:
         message = f"its group runs every {interval:g} s, but an instant query sees a sample for only {LOOKBACK} s"
         remedy = (

@@ -23,11 +23,13 @@ if TYPE_CHECKING:
 ACTIONS = ("replace", "hashmod", "lowercase", "uppercase", "keepequal", "dropequal")
 """The relabeling actions that need a target label."""
 _OTHER_ACTIONS = ("keep", "drop", "labelmap", "labeldrop", "labelkeep")
+# Matches "kubernetes", "kubernetes.default.svc:443" and "https://kubernetes.default.svc.cluster.local".
 _OWN_API_SERVER = re.compile(r"(https://)?kubernetes(\.default(\.svc(\.[\w.]+)?)?)?(:443)?/?")
 _OWN_CREDENTIALS = "/var/run/secrets/kubernetes.io/serviceaccount/"
 
 
 def mistakes_of(config: Object, at: FieldPath) -> Iterator[Finding]:
+    """Yields all mistakes in a parsed prometheus.yml."""
     yield from fields.check(config, "Prometheus configuration", at, INVALID_CONFIGURATION)
     defaults = config.get("global") or {}
     yield from fields.check(defaults, "global section", at / "global", INVALID_CONFIGURATION)
@@ -44,7 +46,8 @@ def mistakes_of(config: Object, at: FieldPath) -> Iterator[Finding]:
             )
 
         names.add(name)
-        yield from (replace(m, seen=f"job {name}: {m.seen}") for m in _job(job, interval, location))
+        for mistake in _job(job, interval, location):
+            yield replace(mistake, seen=f"job {name}: {mistake.seen}")
 
     if config.get("rule_files") and not (config.get("alerting") or {}).get("alertmanagers"):
         message = "it loads rules but names no Alertmanager, so their alerts reach no receiver"
@@ -71,6 +74,7 @@ def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
             yield from fields.check(step, "relabeling step", location, INVALID_CONFIGURATION)
             yield from relabeling(step, "target_label", location)
 
+    # The last relabeling step that sets each label, with its index.
     steps = {step.get("target_label"): (i, step) for i, step in mappings(job, "relabel_configs")}
     if not steps:  # relabeling can turn any target into an address
         for index, static in mappings(job, "static_configs"):
@@ -141,6 +145,8 @@ def _through_api_server(
 
 
 def timeout(interval: object, limit: object, at: FieldPath) -> Iterator[Finding]:
+    """Reports a scrape timeout (``limit``) that is longer than the interval. A value that is not a duration is
+    ignored."""
     if (promql.seconds(limit) or 0) > (promql.seconds(interval) or float("inf")):
         message = f"the scrape timeout {limit} is longer than the interval {interval}"
         yield INVALID_CONFIGURATION.failed(
@@ -149,8 +155,11 @@ def timeout(interval: object, limit: object, at: FieldPath) -> Iterator[Finding]
 
 
 def relabeling(step: Object, target_key: str, at: FieldPath) -> Iterator[Finding]:
+    """Yields the mistakes of one relabeling step. ``target_key`` is ``target_label``, or ``targetLabel`` in a
+    monitor."""
     action = str(step.get("action") or "replace").lower()
-    if action not in (allowed := (*ACTIONS, *_OTHER_ACTIONS)):
+    allowed = (*ACTIONS, *_OTHER_ACTIONS)
+    if action not in allowed:
         message = f"{redact_text(action, 'value')} is not a relabeling action"
         yield INVALID_CONFIGURATION.failed(
             "relabeling", at / "action", message, f"use one of {', '.join(allowed)}"
@@ -166,6 +175,7 @@ def relabeling(step: Object, target_key: str, at: FieldPath) -> Iterator[Finding
             "relabeling", at / "regex", f"regex is invalid: {problem}", "correct it"
         )
 
+    # Matches \$1 and \${1}.
     if re.search(r"\\\$\{?\d", str(step.get("replacement"))):
         message = "the backslash before $ becomes part of the label's value"
         yield WRONG_DATA.failed(
@@ -204,6 +214,7 @@ def federation(job: Object, honor_key: str, at: FieldPath) -> Iterator[Finding]:
                 "federation-selector", location, message, 'write a selector such as {job="api"}'
             )
         elif re.fullmatch(r"\{\s*(job|__name__|instance)\s*(=~\s*.\.\+.|!=\s*..)\s*\}", text):
+            # The selector is one such as {job=~".+"} or {__name__!=""}.
             message = "it federates all series, so the scrape grows with the cluster and can exceed its timeout"
             remedy = "federate aggregated series and up, or use remote write"
             yield WRONG_DATA.failed("federates-everything", location, message, remedy, "warning")

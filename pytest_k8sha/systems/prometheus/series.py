@@ -1,4 +1,8 @@
-"""What is known about the result of an expression without any data: its labels and the range of its values."""
+"""What is known about the result of an expression without any data: its labels and the range of its values.
+
+Each operation of PromQL turns one `Series` into another. After ``sum by (job)``, no label but ``job`` can be
+present (`Series.keeping`). After ``> 5``, no value is below 5 (`Series.filtered`).
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,13 @@ MIRRORED = {"==": "==", "!=": "!=", ">": "<", "<": ">", ">=": "<=", "<=": ">="}
 
 @dataclass(frozen=True)
 class Series:
-    """The default knows nothing."""
+    """The facts that hold for every series in the result of an expression. The default knows nothing."""
 
     is_scalar: bool = False
     only: frozenset[str] | None = None
     """No other label can be present. None if any can."""
     dropped: frozenset[str] = frozenset()
+    """The labels that are certainly absent."""
     fixed: Mapping[str, str] = field(default_factory=dict)
     """The labels that are certainly present, each with its value, or with an empty string if that is unknown."""
     likely: frozenset[str] = frozenset()
@@ -33,15 +38,18 @@ class Series:
     is_never_empty: bool = False
 
     def lacks(self, label: str) -> bool:
+        """Whether a label is certainly absent."""
         return label in self.dropped or (self.only is not None and label not in self.only)
 
     def keeping(self, labels: Iterable[str]) -> Series:
+        """Returns the series with no labels but these, as after ``by``."""
         kept = frozenset(labels)
         return replace(
             self._select(kept.__contains__), only=kept if self.only is None else kept & self.only
         )
 
     def dropping(self, labels: Iterable[str]) -> Series:
+        """Returns the series without these labels, as after ``without``."""
         removed = frozenset(labels)
         only = None if self.only is None else self.only - removed
         return replace(
@@ -58,7 +66,10 @@ class Series:
         return replace(rest, only=only, dropped=self.dropped - new, unlikely=self.unlikely - new)
 
     def expecting(self, labels: Iterable[str]) -> Series:
-        """A label that an expression names in ``by`` or ``on`` is probably present, unless something dropped it."""
+        """Returns the series with these labels marked as likely.
+
+        A label that an expression names in ``by`` or ``on`` is probably present, unless something dropped it.
+        """
         return replace(
             self,
             likely=self.likely
@@ -74,6 +85,7 @@ class Series:
         )
 
     def between(self, low: float = -inf, high: float = inf) -> Series:
+        """Returns the series with this range of values. A bound that is NaN counts as unknown."""
         return replace(self, low=-inf if isnan(low) else low, high=inf if isnan(high) else high)
 
     def union(self, other: Series) -> Series:
@@ -124,6 +136,7 @@ class Series:
         if operator == "-":
             return self.low - other.high, self.high - other.low
         if operator in {"*", "/"} and self.low >= 0 and other.low >= 0:
+            # Only a positive constant scales the range. Otherwise, only the sign is known.
             if not 0 < other.low == other.high < inf:
                 return 0, inf
             factor = other.low
@@ -136,9 +149,8 @@ class Series:
     def range_text(self) -> str:
         if self.low == self.high:
             return f"always {self.low:g}"
-        if self.high == inf or self.low == -inf:
-            if self.high == inf:
-                return f"at least {self.low:g}"
+        if self.high == inf:
+            return f"at least {self.low:g}"
+        if self.low == -inf:
             return f"at most {self.high:g}"
-
         return f"between {self.low:g} and {self.high:g}"

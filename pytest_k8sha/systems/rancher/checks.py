@@ -51,7 +51,9 @@ RESOURCES = {
 }
 """The name in a ResourceQuota for each field of a project's limit."""
 TOTAL = "spec.resourceQuota.limit"
+"""The field with the quota of the whole project."""
 SHARE = "spec.namespaceDefaultResourceQuota.limit"
+"""The field with the quota that each of its namespaces gets by default."""
 
 
 def amounts(limit: Object | None) -> dict[str, Fraction]:
@@ -96,9 +98,9 @@ def check_project(project: Object) -> Iterator[Problem]:
                 remedy = "write an amount such as 500m or 4Gi"
                 yield Problem(message, f"invalid-limit:{key}", f"{field}.{key}", remedy=remedy)
 
-    unpaired = sorted(
-        (set(value_at(project, TOTAL) or ()) ^ set(value_at(project, SHARE) or ())) & {*RESOURCES}
-    )
+    total_keys = set(value_at(project, TOTAL) or ())
+    share_keys = set(value_at(project, SHARE) or ())
+    unpaired = sorted((total_keys ^ share_keys) & {*RESOURCES})
     if unpaired:
         yield Problem(
             f"only one of its two quotas limits {', '.join(unpaired)}", "limits-differ", TOTAL
@@ -114,7 +116,8 @@ def check_project(project: Object) -> Iterator[Problem]:
             SHARE,
         )
 
-    defaults = amounts(value_at(project, field := "spec.containerDefaultResourceLimit"))
+    field = "spec.containerDefaultResourceLimit"
+    defaults = amounts(value_at(project, field))
     for name in ("cpu", "memory"):
         if defaults.get(f"requests.{name}", 0) > defaults.get(f"limits.{name}", float("inf")):
             message = f"the default request of {name} exceeds the default limit"
@@ -127,7 +130,10 @@ def check_project(project: Object) -> Iterator[Problem]:
 
 
 def project_id_problems(namespace: Object) -> Iterator[Problem]:
-    """Rancher reads the annotation, and copies the project's name to the label."""
+    """Yields the mistakes in how a namespace names its project, which must be CLUSTER:PROJECT.
+
+    Rancher reads the annotation, and copies the project's name to the label.
+    """
     written = annotations_of(namespace).get(PROJECT)
     if written and "$" not in written and not all(written.partition(":")):
         message = f"its annotation {PROJECT} names no cluster, so it gets neither the project's members nor its quota"
@@ -197,6 +203,7 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
 def _namespace_problems(
     namespace: Object, projects: Mapping[str, Object], quotas: Sequence[Object]
 ) -> Iterator[Problem]:
+    """Yields why a namespace does not have its share of its project's quota. ``projects`` are by CLUSTER:PROJECT."""
     yield from project_id_problems(namespace)
     project_id = annotations_of(namespace).get(PROJECT, "")
     if projects and project_id.startswith(f"{LOCAL}:") and project_id not in projects:
@@ -211,9 +218,9 @@ def _namespace_problems(
         message = f"it has no ResourceQuota from project {project_id}"
         yield Problem(message, "quota-missing", remedy="read Rancher's log for this namespace")
 
-    for entry in (
-        json.loads(annotations_of(namespace).get(STATUS_ANNOTATION) or "{}").get("Conditions") or []
-    ):
+    # Rancher keeps its conditions of a namespace as JSON in an annotation.
+    status = json.loads(annotations_of(namespace).get(STATUS_ANNOTATION) or "{}")
+    for entry in status.get("Conditions") or []:
         if (entry.get("Type"), entry.get("Status")) == ("ResourceQuotaValidated", "False"):
             remedy = "raise the project's quota, or lower that of one of its namespaces"
             message = f"its quota does not fit: {redact_text(entry.get('Message'))}"
@@ -221,6 +228,7 @@ def _namespace_problems(
 
 
 def _overdrawn(project: Object, quotas: Sequence[Object]) -> Iterator[Problem]:
+    """Yields each resource of which the ``quotas`` of a project's namespaces add up to more than its limit."""
     for name, limit in amounts(value_at(project, TOTAL)).items():
         allocated = sum(
             (parse((value_at(quota, "spec.hard") or {}).get(name, 0)) for quota in quotas), parse(0)

@@ -33,18 +33,22 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.extension import Replication
 
+# The keys of a volume that keeps no data beyond its pod. Every volume has the key "name".
 _TEMPORARY_VOLUMES = frozenset(
     {"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"}
 )
 
 
 class RedisDatabase(RestorableDatabase):
+    """A primary and its replicas: with Sentinels, without them, or as one shard of a Redis Cluster."""
+
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> RedisSession:
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return RedisSession(server, timeout, self.wait_for_replicas)
 
     def sentinel_endpoints(self) -> list[Endpoint]:
-        """The client asks the Sentinel in the primary's pod last."""
+        """Returns one endpoint with the addresses of all Sentinels, if there are any. The one in the primary's pod
+        is last."""
         if self.shard or not (sentinels := dict(self._sentinels())):
             return []
 
@@ -69,7 +73,10 @@ class RedisDatabase(RestorableDatabase):
         yield RedisSession(server, timeout, self.wait_for_replicas, endpoint.monitored)
 
     def replication(self) -> Replication:
-        """A partition must outlast Sentinel's timeout, which only the Sentinels know."""
+        """Adds Sentinel's ``down-after-milliseconds`` as the time to detect a failure.
+
+        A partition must outlast Sentinel's timeout, which only the Sentinels know.
+        """
         replication = super().replication()
         if any(opstree.LABEL in labels_of(pod).items() for pod in self.pods()):
             replication = opstree.explain(replication)
@@ -80,12 +87,18 @@ class RedisDatabase(RestorableDatabase):
         return replace(replication, setting=setting, detection=milliseconds / 1000)
 
     def failover_problem(self) -> str:
-        """A new Sentinel needs some seconds to find the replicas and the other Sentinels."""
+        """Returns why a failover cannot work yet, or "".
+
+        A new Sentinel needs some seconds to find the replicas and the other Sentinels.
+        """
         problem = super().failover_problem()
         if problem:
             return problem
 
-        for name, primary in [] if self.shard else self._sentinels():
+        if self.shard:
+            return ""
+
+        for name, primary in self._sentinels():
             if int(primary["num-slaves"]) < len(self.members()) - 1:
                 return f"the Sentinel in {name} knows only {primary['num-slaves']} of the replicas"
             sentinels = int(primary["num-other-sentinels"]) + 1
@@ -107,20 +120,18 @@ class RedisDatabase(RestorableDatabase):
         members = self.members()
         for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
             name = pod["metadata"]["name"]
-            for container in pod["spec"]["containers"] if name in {*members, *self.voters} else []:
-                is_server = name in members and container["name"] == self.container(name)
-                if is_server or not re.search(
-                    "sentinel|26379", json.dumps(container), re.IGNORECASE
-                ):
+            if name not in {*members, *self.voters}:
+                continue
+
+            for container in pod["spec"]["containers"]:
+                if name in members and container["name"] == self.container(name):
+                    continue  # the server itself
+                # 26379 is Sentinel's default port.
+                if not re.search("sentinel|26379", json.dumps(container), re.IGNORECASE):
                     continue
 
-                server = Server(
-                    self.cluster,
-                    self.namespace,
-                    name,
-                    container["name"],
-                    replace(self.login, port=0),
-                )
+                login = replace(self.login, port=0)
+                server = Server(self.cluster, self.namespace, name, container["name"], login)
                 with suppress(K8shaError), Client(server, STATEMENT_TIMEOUT) as sentinel:
                     primary = _monitored(sentinel.values("SENTINEL MASTERS"), run_id)
                     if primary:
@@ -133,6 +144,7 @@ class RedisDatabase(RestorableDatabase):
             if not str(error).startswith("NOREPLICAS"):
                 raise
 
+        # The primary refused the test write because too few replicas are connected. Ask each replica why.
         problems = {}
         for replica in sorted(set(self.members()) - {primary_of(self)}):
             with self.session(replica) as session:
@@ -145,6 +157,7 @@ class RedisDatabase(RestorableDatabase):
         return problems or super().lagging(timeout)
 
     def exemption(self) -> str:
+        """Returns why a single server that persists nothing is treated as a cache, or "" if it is checked."""
         pods = self.pods()
         if self.in_plan or self.shard or len(pods) != 1:
             return ""
@@ -186,6 +199,10 @@ def down_after(masters: list[str], run_id: str) -> int | None:
 
 
 def _monitored(masters: list[str], run_id: str) -> dict[str, str]:
+    """Returns the fields of the primary with this run id, or an empty dict.
+
+    ``masters`` alternates field names and values, and the fields of each primary start with ``name``.
+    """
     primaries: list[dict[str, str]] = []
     for name, value in list(pairwise(masters))[::2]:
         if name == "name" or not primaries:
@@ -197,18 +214,18 @@ def _monitored(masters: list[str], run_id: str) -> dict[str, str]:
 
 def _is_silent_sentinel(container: Object, status: Status | None) -> bool:
     """Whether a container that does not respond starts a Sentinel and no other server."""
-    command = " ".join([*(container.get("command") or []), *(container.get("args") or [])]).replace(
-        " -c ", "\n"
-    )
+    if status is not None:
+        return False
+
+    argv = [*(container.get("command") or []), *(container.get("args") or [])]
+    command = " ".join(argv).replace(" -c ", "\n")  # the script of `sh -c` starts a line
+    # Matches "exec /usr/bin/redis-server /etc/sentinel.conf --sentinel", and captures "server" and the arguments.
     starts = re.findall(
         r"(?m)(?:^|exec |;|&&) *(?:\S*/)?(?:redis|valkey)-(sentinel|server)(?!\S)(.*)", command
     )
-    sentinels = [
-        program == "sentinel" or "--sentinel" in arguments for program, arguments in starts
-    ]
-    return status is None and all(
-        sentinels or [bool(re.search("-sentinel([:@]|$)", container.get("image", "")))]
-    )
+    if not starts:
+        return bool(re.search("-sentinel([:@]|$)", container.get("image", "")))
+    return all(program == "sentinel" or "--sentinel" in arguments for program, arguments in starts)
 
 
 DATABASE_ENGINES = [

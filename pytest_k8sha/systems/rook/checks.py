@@ -101,29 +101,28 @@ def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
 
 
 def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Object]) -> None:
+    """Judges whether the ready ``osds`` are in enough failure domains for each pool of a Ceph cluster."""
     for kind in ("CephBlockPool", "CephFilesystem", "CephObjectStore"):
         for owner in cluster.snapshot.of_kind("ceph.rook.io", kind):
             if owner["metadata"]["namespace"] != namespace:
                 continue
 
             pools = {"": owner["spec"]} if kind == "CephBlockPool" else _own_pools(owner)
-            if pools:
-                problems = [
-                    problem
-                    for field, pool in pools.items()
-                    for problem in pool_problems(pool, field, osds)
-                ]
-                report_problems(
-                    judge,
-                    owner,
-                    problems,
-                    f"the {len(osds)} ready OSDs are in enough failure domains",
-                )
-            else:
+            if not pools:
                 judge.skipped(owner, _skip_without_pools(owner))
+                continue
+
+            problems = [
+                problem
+                for field, pool in pools.items()
+                for problem in pool_problems(pool, field, osds)
+            ]
+            summary = f"the {len(osds)} ready OSDs are in enough failure domains"
+            report_problems(judge, owner, problems, summary)
 
 
 def _cluster_problems(cluster: Object) -> Iterator[str]:
+    """Yields the problems of a CephCluster: too few daemons, daemons that may share a node, and its health."""
     spec = cluster["spec"]
     status = cluster.get("status") or {}
     for name, (minimum, default) in DAEMONS.items():
@@ -147,12 +146,12 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
             f"{code}: {redact_text(detail.get('message', ''))}"
             for code, detail in (ceph.get("details") or {}).items()
         )
-        message = (
-            f"its health is {ceph['health']}"
-            if ceph.get("health")
-            else "status.ceph.health is missing"
-        )
-        message += f" ({details})" if details else ""
+        if ceph.get("health"):
+            message = f"its health is {ceph['health']}"
+        else:
+            message = "status.ceph.health is missing"
+        if details:
+            message += f" ({details})"
         yield Problem(message, f"unhealthy:{ceph.get('health') or 'unknown'}")
     elif ceph.get("lastChecked") and age(ceph["lastChecked"]) > max_age:
         message = (
@@ -162,6 +161,7 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
 
 
 def _skip_external(cluster: Object) -> str:
+    """Returns why a CephCluster is skipped, or "" if it is judged."""
     external = (cluster["spec"].get("external") or {}).get("enable")
     if not external:
         return ""
@@ -179,6 +179,7 @@ def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
     replicated = pool.get("replicated") or {}
     coding = (pool.get("erasureCoded") or {}).get("codingChunks")
     size = int(replicated.get("size") or 0)
+    # Two coding chunks survive two losses, as three copies do.
     if coding and coding < COPIES - 1:
         remedy = "an erasure code cannot be changed: create a pool with codingChunks: 2 or more, and migrate the data"
         yield Problem(f"{coding} coding chunk{where}", f"few-coding-chunks{suffix}", remedy=remedy)
@@ -227,6 +228,7 @@ def _store_problems(store: Object) -> Iterator[str]:
 
 
 def _skip_without_pools(store: Object) -> str:
+    """Returns why a file system or an object store is skipped, or "" if it is judged."""
     if _own_pools(store):
         return ""
     return "it defines no replicated or erasure-coded pool"

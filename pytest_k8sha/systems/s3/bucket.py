@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ObjectStorePlan
 
 
+# The error codes with which S3 says that a bucket or an object does not have a setting.
 _ABSENT_SETTINGS = frozenset(
     {
         "ServerSideEncryptionConfigurationNotFoundError",
@@ -66,7 +67,8 @@ class Retention:
 class Bucket(Protocol):
     """A store of backups. Every method raises `Inconclusive` if the store does not respond or denies access."""
 
-    def items(self) -> list[Item]: ...
+    def items(self) -> list[Item]:
+        """Lists the objects under the plan's prefix."""
 
     def get(self, key: str) -> bytes:
         """Returns the content of one object."""
@@ -74,7 +76,8 @@ class Bucket(Protocol):
     def clock(self) -> Interval:
         """Returns the store's clock now, in seconds since the epoch."""
 
-    def care(self) -> Care: ...
+    def care(self) -> Care:
+        """Returns whether the store encrypts, versions and locks its objects."""
 
 
 def opened(plan: ObjectStorePlan) -> Bucket:
@@ -135,6 +138,7 @@ def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any
     except ImportError as error:
         raise EnvironmentFailure("S3 needs boto3", remedy="pip install boto3") from error
 
+    # With an endpoint of its own, name the bucket in the path: BUCKET.HOST may not resolve.
     style: Any = {"addressing_style": "path"} if endpoint else {}
     config = Config(
         connect_timeout=5, read_timeout=30, retries={"total_max_attempts": attempts}, s3=style
@@ -193,12 +197,13 @@ class S3:
         return Interval(date, date + 1 + took)
 
     def care(self) -> Care:
+        """Reads the bucket's encryption, versioning and object lock. A setting that cannot be read is None."""
         reasons: dict[str, str] = {}
         values: dict[str, bool | None] = {}
         retention = 0.0
         mode = ""
 
-        def look(name: str, method: str, absent: str, read: Any) -> None:
+        def read_setting(name: str, method: str, absent: str, read: Any) -> None:
             try:
                 values[name], reasons[name] = read(self._request(method, Bucket=self._name))
             except _Absent:
@@ -229,9 +234,9 @@ class S3:
             kept = f"{rule.get('Mode')} for {days} days"
             return on, kept if rule else "on, without a retention for new objects"
 
-        look("encrypted", "get_bucket_encryption", "no encryption by default", encryption)
-        look("versioned", "get_bucket_versioning", "never enabled", versions)
-        look("locked", "get_object_lock_configuration", NO_OBJECT_LOCK, lock)
+        read_setting("encrypted", "get_bucket_encryption", "no encryption by default", encryption)
+        read_setting("versioned", "get_bucket_versioning", "never enabled", versions)
+        read_setting("locked", "get_object_lock_configuration", NO_OBJECT_LOCK, lock)
         return Care(**values, held=retention, said=reasons, lock_mode=mode)
 
     def retention(self, key: str) -> Retention:
@@ -257,6 +262,8 @@ class S3:
         return Retention(lock.get("Mode", ""), until.timestamp())
 
     def _request(self, method: str, **query: Any) -> Any:
+        """Calls a method of the boto3 client. Raises `_Absent` for a missing setting, and `Inconclusive` on a
+        failure."""
         from botocore.exceptions import BotoCoreError, ClientError
         from botocore.parsers import ResponseParserError
 

@@ -33,17 +33,22 @@ _check = partial(check, impact="observe", controls=BACKUP_STORAGE)
 
 @dataclass
 class StoredBackups:
-    """The backups in one store: the objects that match the plan's pattern. ``now`` is the store's time, and ``skew``
-    that time minus this machine's; ``problem`` says why the store could not be read. ``newest_lock`` is the
-    lock of the newest backup or the reason why it is unknown, if the plan requires one and the bucket supports it."""
+    """The backups in one store, and what the checks need to know about that store."""
 
     plan: ObjectStorePlan
     items: list[Item]
+    """The objects that match the plan's pattern, oldest first."""
     now: Interval
+    """The time on the store's clock."""
     skew: Interval
+    """That time minus this machine's."""
     care: Care | None
+    """The protection settings. None if the store could not be read."""
     problem: str = ""
+    """Why the store could not be read."""
     newest_lock: Retention | str | None = None
+    """The lock of the newest backup, or why it is unknown. None unless the plan requires a lock and the bucket supports
+    it."""
 
     @property
     def usual(self) -> float | None:
@@ -80,25 +85,7 @@ def look(plans: Iterable[ObjectStorePlan]) -> list[StoredBackups]:
     stores = []
     for plan in plans:
         try:
-            bucket = opened(plan)
-            # A key that ends with a slash is a folder placeholder that a web console created.
-            items_by_name = [(item.key.rpartition("/")[2], item) for item in bucket.items()]
-            matching = [
-                item for name, item in items_by_name if name and fnmatchcase(name, plan.file)
-            ]
-            items = sorted(matching, key=lambda item: (item.modified, item.key))
-            before = clock.epoch()
-            now = bucket.clock()
-            skew = Interval(now.lo - clock.epoch(), now.hi - before)
-            care, lock = bucket.care(), None
-            if (
-                plan.locked
-                and items
-                and isinstance(bucket, S3)
-                and care.said.get("locked") != NO_OBJECT_LOCK
-            ):
-                lock = _lock_of(bucket, items[-1])
-            stores.append(StoredBackups(plan, items, now, skew, care, newest_lock=lock))
+            stores.append(_read_store(plan))
         except Inconclusive as error:
             stores.append(StoredBackups(plan, [], Interval(0, 0), Interval(0, 0), None, str(error)))
 
@@ -109,7 +96,32 @@ def look(plans: Iterable[ObjectStorePlan]) -> list[StoredBackups]:
     return stores
 
 
+def _read_store(plan: ObjectStorePlan) -> StoredBackups:
+    """Lists the backups of one store, and reads its clock and its protection. Raises `Inconclusive`."""
+    bucket = opened(plan)
+    items = []
+    for item in bucket.items():
+        name = item.key.rpartition("/")[2]
+        # A key that ends with a slash is a folder placeholder that a web console created.
+        if name and fnmatchcase(name, plan.file):
+            items.append(item)
+    items.sort(key=lambda item: (item.modified, item.key))
+
+    # The store read its clock at some time between our two readings.
+    before = clock.epoch()
+    now = bucket.clock()
+    skew = Interval(now.lo - clock.epoch(), now.hi - before)
+
+    care = bucket.care()
+    supports_locks = care.said.get("locked") != NO_OBJECT_LOCK
+    lock = None
+    if plan.locked and items and isinstance(bucket, S3) and supports_locks:
+        lock = _lock_of(bucket, items[-1])
+    return StoredBackups(plan, items, now, skew, care, newest_lock=lock)
+
+
 def _lock_of(bucket: S3, item: Item) -> Retention | str:
+    """Returns the lock of an object, or why it cannot be read."""
     try:
         return bucket.retention(item.key)
     except Inconclusive as error:
@@ -262,12 +274,14 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             name=plan.name,
             code="retention-too-short",
         )
+
+        # The time since the newest backup is a gap too. Gaps that ended before the retention period do not count.
         moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
-        gap, after = max(
+        gap, ended_by = max(
             (end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since
         )
         subject = f"{plan.name}: gaps"
-        days = f"the longest is {gap / DAY:.1f} days, before {after}"
+        days = f"the longest is {gap / DAY:.1f} days, before {ended_by}"
         remedy = "find out why the backup job did not run then"
         judge.that(
             gap <= store.longest,
@@ -315,18 +329,14 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             "versioned": plan.versioned,
             "locked": plan.locked,
         }
-        for name, want in requirements.items():
+        newest_is_locked = isinstance(store.newest_lock, Retention) and store.newest_lock.mode
+        for name, is_required in requirements.items():
             have = getattr(care, name)
             detail = care.said.get(name, "")
             subject = f"{plan.name}: {name}"
-            if not want:
+            if not is_required:
                 judge.skipped(subject, f"the plan does not require it ({detail})")
-            elif (
-                name == "locked"
-                and not have
-                and isinstance(store.newest_lock, Retention)
-                and store.newest_lock.mode
-            ):
+            elif name == "locked" and not have and newest_is_locked:
                 judge.skipped(
                     subject, "no default retention is known, but the newest backup has its own"
                 )
@@ -391,6 +401,7 @@ def _row(store: StoredBackups) -> dict[str, str | int]:
 
 
 def _readable(judge: Judge, stocks: Iterable[StoredBackups]) -> list[StoredBackups]:
+    """Returns the stores that could be read, and reports each of the others as inconclusive."""
     readable = []
     for store in stocks:
         if store.problem:

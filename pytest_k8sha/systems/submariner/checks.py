@@ -40,7 +40,9 @@ STALE_AFTER = 20.0
 _check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=GATEWAYS)
 
 
-def _reported(gateway: Object) -> float:
+def _last_report(gateway: Object) -> float:
+    """Returns when a gateway last updated its status, in seconds since the epoch. Infinite, so never stale, if
+    unknown."""
     updated = annotations_of(gateway).get("update-timestamp", "")
     return float(updated) if updated.isdecimal() else math.inf
 
@@ -49,15 +51,15 @@ def _stale(cluster: Cluster, gateways: list[Object]) -> set[str]:
     """Returns the gateways that have stopped reporting; only an active gateway deletes their objects. A timestamp must
     also stay the same, because the clocks may differ and the list may be from earlier in the run."""
     old = {
-        (name_of(obj), _reported(obj))
+        (name_of(obj), _last_report(obj))
         for obj in gateways
-        if clock.wall().timestamp() - _reported(obj) > STALE_AFTER
+        if clock.wall().timestamp() - _last_report(obj) > STALE_AFTER
     }
     deadline = clock.Deadline(STALE_AFTER)
     while old and not deadline.passed:
         clock.pause(1)
         old &= {
-            (name_of(obj), _reported(obj))
+            (name_of(obj), _last_report(obj))
             for obj in cluster.resource(f"{GROUP}/v1", "Gateway").list()
         }
     return {name for name, _ in old}
@@ -104,9 +106,8 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         state = failure or f"it is {value_at(gateway, 'status.haStatus')}"
         judge.that(not failure, _without_namespace(gateway), seen=state, code="gateway-failed")
 
-    active, passive = (
-        len(_with_status(gateways, status, stale)) for status in ("active", "passive")
-    )
+    active = len(_with_status(gateways, "active", stale))
+    passive = len(_with_status(gateways, "passive", stale))
     code = {0: "no-active", 1: "no-standby"}.get(active, "several-active")
     judge.that(
         active == 1 and passive > 0,
@@ -208,16 +209,16 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
     keys = ("clusterCIDR", "serviceCIDR", "globalCIDR")
     ranges = {key: AddressRange("pods", spec[key], key) for key in keys if spec.get(key)}
     for key, entry in ranges.items():
+        # A variable or a list of ranges is not judged.
         if not entry.networks and not re.search(r"[$,]", entry.value):
             yield Problem(f"{key} {entry.value!r} is not a CIDR", "invalid-range", f"spec.{key}")
 
-        for other in (other for other in ranges if other < key and entry.overlaps(ranges[other])):
-            yield Problem(
-                f"{key} overlaps {other}",
-                "ranges-overlap",
-                f"spec.{key}",
-                remedy="use separate ranges",
-            )
+        for other, other_entry in ranges.items():
+            if other < key and entry.overlaps(other_entry):  # each pair once
+                message = f"{key} overlaps {other}"
+                yield Problem(
+                    message, "ranges-overlap", f"spec.{key}", remedy="use separate ranges"
+                )
 
     if value_at(spec, "connectionHealthCheck.enabled") is False:
         message = "health checks are off, so services of an unreachable cluster stay in DNS"

@@ -16,11 +16,12 @@ def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
         overlaps = overlaps_between(
             ranges_of(cluster), ranges_of(other), [*routed(cluster), *routed(other)]
         )
-        for entry, other_entry in overlaps[:1] if name < name_of(cluster) else ():
-            at = FieldPath(cluster, ("spec", FIELDS[entry.purpose]))
-            message = f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}"
-            remedy = "use separate ranges, or deploy the broker with Globalnet and join the clusters again"
-            yield RANGES.failed(f"clusters-overlap:{name}", at, message, remedy)
+        if name < name_of(cluster):
+            for entry, other_entry in overlaps[:1]:
+                at = FieldPath(cluster, ("spec", FIELDS[entry.purpose]))
+                message = f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}"
+                remedy = "use separate ranges, or deploy the broker with Globalnet and join the clusters again"
+                yield RANGES.failed(f"clusters-overlap:{name}", at, message, remedy)
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -40,12 +40,15 @@ REMOVED = {
     "store-strict": "endpoint-strict",
 }
 """The flags of ``thanos query`` that `REMOVED_IN` removed, with their replacements."""
+# Each of these subcommands needs at least one of its flags.
 _REQUIRED = {
     "store": ("objstore.config", "objstore.config-file"),
     "compact": ("objstore.config-file", "objstore.config"),
     "rule": ("query", "query.sd-files", "query.config", "query.config-file", "grpc-query-endpoint"),
 }
+# The age at which the compactor downsamples blocks of each resolution.
 _MINIMUM_RETENTION = {"retention.resolution-raw": "40h", "retention.resolution-5m": "10d"}
+# Captures the name and the namespace in "store:10901" or "store.monitoring.svc.cluster.local:10901".
 _SERVICE = re.compile(r"([\w-]+)(?:\.([\w-]+)(?:\.svc(?:\.cluster\.local)?)?)?:\d+")
 
 
@@ -85,7 +88,13 @@ def _mistakes(container: Container) -> Iterator[Finding]:
         remedy = "add --alertmanagers.url, unless it has only recording rules"
         yield INCOMPLETE.failed("no-alertmanager", at, message, remedy, "note")
 
-    for flag in flags if command in {"rule", "receive"} else ():
+    if command in {"rule", "receive"}:
+        yield from _unquoted_labels(flags)
+
+
+def _unquoted_labels(flags: list[Setting]) -> Iterator[Finding]:
+    for flag in flags:
+        # Accepts NAME="VALUE", NAME=`VALUE`, and a variable in place of the value or of the whole label.
         if flag.name == "label" and not re.fullmatch(r'[^=]+=(".*"|`.*`|\$.*)|\$.*', flag.value):
             message = "the value of --label is not in double quotes"
             remedy = 'write --label=NAME="VALUE"'
@@ -241,6 +250,7 @@ def _seconds(period: str) -> float:
 
 
 def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Iterator[Finding]:
+    """Yields the mistakes in the replicas and flags of ``thanos compact``."""
     names = {flag.name for flag in flags}
     pod = container.pod
     if pod.replicas > 1 and not any(name.startswith("selector.relabel-config") for name in names):
@@ -253,10 +263,16 @@ def _compact(container: Container, flags: list[Setting], at: FieldPath) -> Itera
         message = "thanos compact exits after one pass, so the container restarts again and again"
         yield INCOMPLETE.failed("compactor-exits", at, message, "add --wait")
 
+    if "downsampling.disable" not in names:
+        yield from _short_retention(container, flags)
+
+
+def _short_retention(container: Container, flags: list[Setting]) -> Iterator[Finding]:
+    """Reports a retention that deletes blocks before they are downsampled. A period of 0 keeps them forever."""
     periods = {
         flag.name: _seconds(flag.value) for flag in flags if flag.name.startswith("retention.")
     }
-    for flag in flags if "downsampling.disable" not in names else ():
+    for flag in flags:
         minimum = _MINIMUM_RETENTION.get(flag.name)
         if minimum and 0 < periods[flag.name] < _seconds(minimum):
             message = f"--{flag.name}={flag.value} deletes blocks before they are old enough to be downsampled"

@@ -56,14 +56,21 @@ def _report(judge: Judge, subject: ObjectRef, gaps: list[Gap]) -> None:
 def _network_gaps(
     judge: Judge, cluster: Cluster, namespace: Object, name: str, *, blocked: bool
 ) -> list[Gap]:
-    """Policies of other kinds can change the result, so with them a gap is inconclusive."""
-    home = Namespace.of(namespace)
-    rules = Rules.of(cluster, home.name)
-    network = HostNetwork(name, home, {"app": "vcluster", "release": name}, rules.policies)
+    """Returns the needed connections that the host's NetworkPolicies block if ``blocked``, or else those that they
+    leave open.
+
+    Policies of other kinds can change the result, so with them a gap is reported as inconclusive, and not
+    returned.
+    """
+    host_namespace = Namespace.of(namespace)
+    rules = Rules.of(cluster, host_namespace.name)
+    network = HostNetwork(
+        name, host_namespace, {"app": "vcluster", "release": name}, rules.policies
+    )
     gaps = list(network.blocked() if blocked else network.open())
-    if gaps and (rules.admin or rules.notes([home])):
+    if gaps and (rules.admin or rules.notes([host_namespace])):
         reason = f"by its NetworkPolicies, {gaps[0].message}; policies of other kinds apply too, and were not evaluated"
-        judge.inconclusive(_ref(home.name, name), reason)
+        judge.inconclusive(_ref(host_namespace.name, name), reason)
         return []
     return gaps
 
@@ -125,10 +132,11 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
 def _open_gaps(
     judge: Judge, cluster: Cluster, namespace: str, name: str, values: tree.Node
 ) -> Iterator[Gap]:
-    home = cluster.resource("v1", "Namespace").get(namespace)
+    """Yields the ways in which a vcluster is not confined: Pod Security, quota, its values, and the network."""
+    host_namespace = cluster.resource("v1", "Namespace").get(namespace)
     levels = {
         values.text("policies", "podSecurityStandard"),
-        labels_of(home).get("pod-security.kubernetes.io/enforce"),
+        labels_of(host_namespace).get("pod-security.kubernetes.io/enforce"),
     }
     if not levels & _ENFORCING:
         message = (
@@ -137,6 +145,7 @@ def _open_gaps(
         remedy = "once the guest's pods comply with it, set policies.podSecurityStandard: baseline"
         yield Gap("no-pod-security", message, remedy)
 
+    # A quota with the label MANAGED_BY comes from the guest, so it does not count.
     quotas = cluster.snapshot.current("v1", "ResourceQuota", namespace)
     if not any(
         value_at(quota, "spec.hard") and MANAGED_BY not in labels_of(quota) for quota in quotas
@@ -144,11 +153,11 @@ def _open_gaps(
         remedy = "set policies.resourceQuota.enabled: true, with a quota above the current usage"
         yield Gap("no-quota", "its namespace has no ResourceQuota", remedy)
 
-    yield from (
-        Gap(m.code, f"{source_of(m).find(values).field}: {m.seen}", m.remedy)
-        for m in host_access(values)
-    )
-    yield from _network_gaps(judge, cluster, home, name, blocked=False)
+    for mistake in host_access(values):
+        field = source_of(mistake).find(values).field
+        yield Gap(mistake.code, f"{field}: {mistake.seen}", mistake.remedy)
+
+    yield from _network_gaps(judge, cluster, host_namespace, name, blocked=False)
 
 
 @check(
@@ -206,14 +215,19 @@ def check_control_plane(judge: Judge, cluster: Cluster) -> None:
             gaps += _readiness_gaps(
                 judge, subject, workloads["vcluster"], workloads.get("vcluster-etcd")
             )
-            home = cluster.resource("v1", "Namespace").get(namespace)
-            _report(judge, subject, gaps + _network_gaps(judge, cluster, home, name, blocked=True))
+            host_namespace = cluster.resource("v1", "Namespace").get(namespace)
+            _report(
+                judge,
+                subject,
+                gaps + _network_gaps(judge, cluster, host_namespace, name, blocked=True),
+            )
 
 
 def _readiness_gaps(
     judge: Judge, subject: ObjectRef, control_plane: Object, etcd: Object | None
 ) -> Iterator[Gap]:
     """Yields a gap for a workload that has enough replicas, but too few ready ones to lose another."""
+    # The last item is the number of ready replicas that can lose one. For etcd, that is its quorum plus one.
     parts = [("control plane", "replicas-not-ready", control_plane, 2)]
     if etcd:
         parts.append(("etcd", "etcd-not-ready", etcd, etcd["spec"]["replicas"] // 2 + 2))
@@ -223,10 +237,9 @@ def _readiness_gaps(
         replicas = workload["spec"]["replicas"]
         if not ready < needed <= replicas:
             continue
-        if (
-            clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"])
-            < _STARTUP
-        ):
+
+        created = datetime.fromisoformat(workload["metadata"]["creationTimestamp"])
+        if clock.wall() - created < _STARTUP:
             judge.skipped(
                 f"the readiness of {subject}", f"its {part} is still starting", about=subject
             )
@@ -236,13 +249,13 @@ def _readiness_gaps(
 
 
 def _redundancy_gaps(control_plane: Object, etcd: Object | None) -> Iterator[Gap]:
+    """Yields the gaps in the specs: too few replicas, and etcd's data in an emptyDir."""
     if control_plane["spec"]["replicas"] < 2:
         remedy = "set controlPlane.statefulSet.highAvailability.replicas: 3"
-        remedy += (
-            ""
-            if etcd
-            else ", after you have moved its data to etcd or an external database if it uses SQLite"
-        )
+        if not etcd:
+            remedy += (
+                ", after you have moved its data to etcd or an external database if it uses SQLite"
+            )
         yield Gap("one-replica", "its control plane has 1 replica", remedy)
 
     if etcd and etcd["spec"]["replicas"] < 3:

@@ -1,4 +1,8 @@
-"""The rules for vcluster's values: ``vcluster.yaml``, and the layout before 0.20."""
+"""The rules for vcluster's values: ``vcluster.yaml`` (the "current" layout), and the "legacy" layout before 0.20.
+
+Many constants and arguments hold several dotted paths in one string, separated by spaces. They are alternatives,
+often one for each layout: ``"policies.podSecurityStandard isolation.podSecurityStandard"``.
+"""
 
 import re
 from collections.abc import Iterator
@@ -30,6 +34,7 @@ INVALID = Rule(
 )
 
 LEVELS = ("privileged", "baseline", "restricted")
+# A YAML file that sets one of these paths is taken for vcluster's values.
 _CURRENT_MARKS = (
     "sync.toHost sync.fromHost controlPlane.distro controlPlane.backingStore controlPlane.statefulSet "
     "policies.podSecurityStandard networking.replicateServices exportKubeConfig privateNodes.enabled"
@@ -94,23 +99,30 @@ def _at(node: Node) -> FieldPath:
 
 
 def switched_on(root: Node, paths: str) -> Node | None:
+    """Returns the value that `find` returns, if it is true."""
     node = find(root, paths)
     return node if node and node.value in (True, "true") else None
 
 
 def recognizes(root: Node) -> bool:
+    """Whether a YAML document holds vcluster's values, in either layout."""
     has_distribution = re.search(r"k[03]s", root.text("vcluster", "image") or "")
     return bool(has_distribution or find(root, f"{_CURRENT_MARKS} {_LEGACY_MARKS}"))
 
 
 def are_in(text: str) -> bool:
-    return bool(TOP_KEY.search(text)) and any(
-        recognizes(document.root) for document in tree.parse(text)[0]
-    )
+    """Whether a file holds vcluster's values. It is parsed only if it has one of their top-level keys."""
+    if not TOP_KEY.search(text):
+        return False
+    documents, _ = tree.parse(text)
+    return any(recognizes(document.root) for document in documents)
 
 
 def mistakes(root: Node) -> Iterator[Finding]:
-    """Values with keys of both layouts are judged by the layout that has more of them."""
+    """Yields all mistakes in the values.
+
+    Values with keys of both layouts are judged by the layout that has more of them.
+    """
     unknown = {layout: list(_unknown_keys(root, layout)) for layout in ("current", "legacy")}
     is_legacy = len(unknown["legacy"]) < len(unknown["current"])
     yield from unknown["legacy" if is_legacy else "current"]
@@ -141,6 +153,7 @@ def _unknown_keys(parent: Node, layout: str) -> Iterator[Finding]:
     other = _keys("legacy" if layout == "current" else "current")
     for name, node in parent.entries.items():
         entry = allowed.get(name, "")
+        # An entry ends with ? for a boolean and with # for an integer. It starts with - if the key was removed.
         expected = {"?": bool, "#": int}.get(entry[-1:])
         has_other_type = node.value is not None and type(node.value) is not expected
         if not entry:
@@ -175,6 +188,8 @@ def _is_literal_text(node: Node) -> bool:
 
 
 def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -> Finding:
+    """Describes an unknown key. ``near`` is a similar valid key, and ``in_other`` says that the other layout has
+    it."""
     code = f"unknown-key:{node.field}"
     remedy = f"write {near}, or remove the key" if near else "remove the key"
     if layout == "legacy":
@@ -207,6 +222,7 @@ def _current(root: Node) -> Iterator[Finding]:
         yield INVALID.failed("several-stores", _at(stores[1]), message, "enable only one")
 
     replicas = find(root, "controlPlane.statefulSet.highAvailability.replicas")
+    # Also true if no store is enabled: SQLite is the default.
     uses_sqlite = all("database.embedded" in store.field for store in stores)
     if replicas and type(replicas.value) is int and replicas.value > 1 and uses_sqlite:
         message = "with the embedded SQLite database, which is the default, vcluster refuses to run several replicas"
@@ -244,6 +260,7 @@ def _enabled(root: Node, features: list[str]) -> list[Node]:
 
 
 def _legacy(root: Node) -> Iterator[Finding]:
+    """Yields a warning about the layout before 0.20, and the mistakes that are specific to it."""
     message = "these values have the layout before 0.20, which the charts of 0.20 and later reject"
     remedy = (
         "pin the chart's version, or correct the other findings and run vcluster convert config"
@@ -277,15 +294,20 @@ def _legacy(root: Node) -> Iterator[Finding]:
         yield INVALID.failed("replicas-on-sqlite", _at(replicas), message, remedy, "warning")
 
     arguments = find(root, "vcluster.extraArgs")
-    for argument in arguments.members if arguments else ():
-        if argument.raw.startswith("--service-cidr"):
-            message = "Services get their addresses from the host, so any range but the host's breaks them"
-            remedy = "remove the argument; vcluster detects the host's range"
-            yield INVALID.failed("service-range", _at(argument), message, remedy, "warning")
+    if arguments:
+        for argument in arguments.members:
+            if argument.raw.startswith("--service-cidr"):
+                message = "Services get their addresses from the host, so any range but the host's breaks them"
+                remedy = "remove the argument; vcluster detects the host's range"
+                yield INVALID.failed("service-range", _at(argument), message, remedy, "warning")
 
 
 def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[Finding]:
-    """A name in the guest is NAMESPACE/NAME. On the host, a target has no namespace, and a source may have one."""
+    """Yields the invalid names in a list of replicated Services.
+
+    A name in the guest is NAMESPACE/NAME. On the host, a target has no namespace, and a source may have one.
+    """
+    # The allowed numbers of parts between slashes.
     forms = {"from": {2}, "to": {1}} if to_host else {"from": {1, 2}, "to": {2}}
     for mapping in mappings.members:
         for key, lengths in forms.items():
@@ -315,6 +337,7 @@ def host_access(root: Node) -> Iterator[Finding]:
         node = switched_on(root, paths)
         if node:
             remedy = f"unless the administrator is trusted, set {node.field}: false once no workload depends on it"
+            # "sync.toHost.storageClasses.enabled ..." gives "host-access:storageClasses", in both layouts.
             code = f"host-access:{paths.split()[0].removesuffix('.enabled').rpartition('.')[2]}"
             yield NOT_CONFINED.failed(
                 code, _at(node), f"the guest's administrator can {ability}", remedy

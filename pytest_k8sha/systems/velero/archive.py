@@ -31,22 +31,28 @@ ENDED = frozenset({"Completed", "PartiallyFailed", "Failed", "FailedValidation"}
 """The terminal phases of a backup or a restore."""
 Found = TypeVar("Found", dict[str, Any], list[dict[str, Any]])
 
+# Matches "nightly/nightly.tar.gz", and captures the backup's name.
 _ARCHIVE = re.compile(r"([^/]+)/\1\.tar\.gz")
+# Matches "resources/deployments.apps/namespaces/shop/web.json", and captures the resource. The second copy of an
+# object is one folder deeper, and does not match.
 _OBJECT = re.compile(r"^resources/([^/]+)/(?:cluster|namespaces/[^/]+)/[^/]+\.json$")
 
 
 @dataclass
 class Stored:
-    """One backup. ``about`` is its ``velero-backup.json``, the Backup object with its status. ``held`` holds the
-    objects of the archive, ``resources`` the resource of each object (such as ``deployments.apps``), and ``volumes``
-    the backup of each volume's data. A backup with ``problems`` cannot be restored."""
+    """One backup, as read from the object store."""
 
     name: str
     held: dict[Key, dict[str, Any]]
+    """The objects that were read from the archive. `objects` returns them only if there are no problems."""
     about: dict[str, Any]
+    """The Backup object with its status, from ``velero-backup.json``."""
     resources: dict[Key, str] = field(default_factory=dict)
+    """The resource of each object, such as ``deployments.apps``."""
     volumes: list[dict[str, Any]] = field(default_factory=list)
+    """How the data of each volume was backed up."""
     problems: list[FileProblem] = field(default_factory=list)
+    """Why the backup's files cannot be read. A backup with problems cannot be restored."""
     has_volume_info: bool = True
     """Whether the store has the file that ``volumes`` is read from. Velero writes it since 1.13."""
 
@@ -91,12 +97,15 @@ class Stored:
 
 
 def read(plan: VeleroPlan, folder: Path) -> Stored:
-    """Reads the backup that the plan names. Otherwise reads the newest backup that covers the plan's namespaces, since
-    several schedules may share a store, or else the newest of all. ``folder`` is private. An archive that is damaged,
-    or that contains links or paths outside itself, is reported in ``problems``.
+    """Downloads and reads the backup that the plan names.
 
-    Raises `Inconclusive` if the store has no such backup or cannot be read, and `FileProblems` if Velero's metadata
-    cannot be read.
+    If the plan names none, reads the newest backup that covers the plan's namespaces, since several schedules
+    may share a store, or else the newest of all. The archive is written temporarily to ``folder``, which must be
+    private. An archive that is damaged, or that contains links or paths outside itself, is reported in
+    ``problems``.
+
+    Raises `Inconclusive` if the store has no such backup or cannot be read, and `FileProblems` if Velero's
+    metadata cannot be read.
     """
     # Velero treats a prefix as a folder: `prod` must not match `prod-dr`, or another cluster's subfolder.
     prefix = plan.store.prefix.strip("/")
@@ -115,12 +124,12 @@ def read(plan: VeleroPlan, folder: Path) -> Stored:
 
     item, name, about = _newest(bucket, candidates, plan)
     keys = {entry.key for entry in items}
-    file = f"{item.key.rpartition('/')[0]}/{name}-volumeinfo.json.gz"
-    stored = Stored(name, {}, about, has_volume_info=file in keys)
+    volume_info_key = f"{_folder_of(item)}/{name}-volumeinfo.json.gz"
+    stored = Stored(name, {}, about, has_volume_info=volume_info_key in keys)
     try:
-        _fill(stored, bucket.get(item.key), folder)
+        _load_objects(stored, bucket.get(item.key), folder)
         if stored.has_volume_info:
-            stored.volumes = _volumes(bucket.get(file), file)
+            stored.volumes = _volumes(bucket.get(volume_info_key), volume_info_key)
     except FileProblems as error:
         stored.problems = error.problems
     return stored
@@ -130,16 +139,20 @@ def _archives(plan: VeleroPlan, prefix: str) -> tuple[Bucket, list[Item], list[t
     """Returns the objects in a folder of the store, and the archives among them with their backup names."""
     bucket = opened(plan.store.model_copy(update={"prefix": prefix}))
     items = bucket.items()
-    archives = [
-        (item, match[1])
-        for item in items
-        if (match := _ARCHIVE.fullmatch(item.key.removeprefix(prefix)))
-    ]
+    archives = []
+    for item in items:
+        match = _ARCHIVE.fullmatch(item.key.removeprefix(prefix))
+        if match:
+            archives.append((item, match[1]))
     return bucket, items, archives
 
 
-def _fill(stored: Stored, content: bytes, folder: Path) -> None:
-    """Reads the archive. Raises `FileProblems`."""
+def _folder_of(item: Item) -> str:
+    return item.key.rpartition("/")[0]
+
+
+def _load_objects(stored: Stored, content: bytes, folder: Path) -> None:
+    """Adds the objects of the archive ``content`` to ``stored``. Raises `FileProblems`."""
     file_path = folder / f"velero-{stored.name}.tar.gz"
     file_path.touch(mode=0o600)
     file_path.write_bytes(content)
@@ -151,7 +164,7 @@ def _fill(stored: Stored, content: bytes, folder: Path) -> None:
     for file, text in files.items():
         match = _OBJECT.match(file)
         if match:
-            obj = _json(text, file, dict)
+            obj = _parse_json(text, file, dict)
             stored.held[Key.of(obj)] = obj
             stored.resources[Key.of(obj)] = match[1]
 
@@ -160,7 +173,7 @@ def _fill(stored: Stored, content: bytes, folder: Path) -> None:
 
 def _volumes(content: bytes, file: str) -> list[dict[str, Any]]:
     try:
-        return _json(gzip.decompress(content), file, list)
+        return _parse_json(gzip.decompress(content), file, list)
     except (OSError, EOFError, zlib.error) as error:
         raise FileProblems([FileProblem(file, 0, "", f"cannot be unpacked: {error}")]) from error
 
@@ -176,31 +189,36 @@ def _newest(
     backup age.
     """
     finished: list[tuple[Item, str, dict[str, Any]]] = []
-    part = None
+    few_kinds = None  # the newest backup that covers the namespaces, but only some kinds
     for item, name in sorted(archives, key=lambda pair: pair[0].modified, reverse=True):
-        if part and part[0].modified - item.modified > plan.max_age:
-            break
+        if few_kinds:
+            few_kinds_item, _, _ = few_kinds
+            if few_kinds_item.modified - item.modified > plan.max_age:
+                break
 
-        content = bucket.get(f"{item.key.rpartition('/')[0]}/velero-backup.json")
-        about = _json(content, "velero-backup.json", dict)
-        if not (plan.backup or (about.get("status") or {}).get("phase") in ENDED):
+        content = bucket.get(f"{_folder_of(item)}/velero-backup.json")
+        about = _parse_json(content, "velero-backup.json", dict)
+        if not plan.backup and (about.get("status") or {}).get("phase") not in ENDED:
             continue
 
-        finished.append((item, name, about))
+        backup = (item, name, about)
+        finished.append(backup)
         spec = about.get("spec") or {}
-        if all(includes(spec, namespace) for namespace in plan.namespaces):
-            # Ignore resources excluded by name: Velero excludes some from every backup, and the content check reports
-            # the rest.
-            if Choice.of(spec).takes("", plan.labels):
-                return finished[-1]
-            part = part or finished[-1]
+        if not all(includes(spec, namespace) for namespace in plan.namespaces):
+            continue
+
+        # Ignore resources excluded by name: Velero excludes some from every backup, and the content check reports
+        # the rest.
+        if Choice.of(spec).takes("", plan.labels):
+            return backup
+        few_kinds = few_kinds or backup
 
     if not finished:
         raise Inconclusive(f"every backup in the store {plan.store.name} is still in progress")
-    return part or finished[0]
+    return few_kinds or finished[0]
 
 
-def _json(content: bytes, name: str, kind: type[Found]) -> Found:
+def _parse_json(content: bytes, name: str, kind: type[Found]) -> Found:
     try:
         document = json.loads(content)
     except ValueError as error:

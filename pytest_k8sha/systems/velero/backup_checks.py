@@ -87,6 +87,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
         return
 
     live, unlisted = backups.inventory(cluster)
+    # The cluster is compared with a backup of the past, so changes since its start are not faults of the backup.
     began = stored.moment("startTimestamp")
     present = {
         key: obj
@@ -169,10 +170,13 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     why = redact_text(
         status.get("failureReason") or ", ".join(status.get("validationErrors") or [])
     )
-    summary = f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}"
+    summary = f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings"
+    if why:
+        summary += f": {why}"
     remedy = f"read `{commands.command('velero backup logs {}', stored.name)}`"
     is_sound = phase == "Completed" and not errors
     judge.that(is_sound, stored.ref, seen=summary, remedy=remedy, code="backup-not-completed")
+
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
     judge.control(bool(locations), "there is a storage location")
     now = clock(judge, cluster, plan)
@@ -200,12 +204,14 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
         return
 
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
-    start, end = (stored.moment(key) for key in ("startTimestamp", "completionTimestamp"))
+    start = stored.moment("startTimestamp")
+    end = stored.moment("completionTimestamp")
     backup_time = Interval(start, max(start, end) + 1)
     remedy = "schedule backups more often"
     check_age(
         judge, f"{name}: age", backup_time, now, plan.max_age, remedy, name=name, about=stored
     )
+
     expires = stored.moment("expiration")
     subject = f"{name}: expiration"
     remedy = "keep it longer (spec.ttl)"
@@ -236,7 +242,8 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
         )
         return None
 
-    skew = newest_skew[1]
+    _, skew = newest_skew
+    # Report the value of the interval that is closest to zero.
     least = max(skew.lo, min(0.0, skew.hi))
     judge.measure("Velero's clock less the API server's", least, "s", skew.lo, skew.hi)
     if skew.off > plan.max_age:

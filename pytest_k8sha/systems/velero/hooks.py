@@ -34,6 +34,7 @@ COMMAND = "hook.backup.velero.io/command"
 """The annotation for a command, after ``pre.`` or ``post.``; alone it means *pre*."""
 AFTER = "post.hook.restore.velero.io/command"
 """The annotation for a command in a restored pod."""
+# The entries of includedResources and excludedResources that cover pods.
 PODS = frozenset({"*", "pods", "pod", "po"})
 
 
@@ -99,7 +100,7 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
         if names[rule.get("name")] > 1:
             reason = "another one has its name, and Velero reports only one of them"
             judge.inconclusive(hook, reason)
-        elif any(_fits(rule, pod) for _, pod in pods):
+        elif any(_selects_pod(rule, pod) for _, pod in pods):
             judge.passed(hook, "it selects pods")
         elif failed:
             reason = "it selects no pod in the backup, but a pod whose hook failed may be missing from it"
@@ -172,6 +173,7 @@ def judge_restore_hooks(
 
 
 def _counts(hook_status: Mapping[str, Any] | None) -> tuple[int, int]:
+    """Returns how many hooks Velero attempted, and how many of them failed."""
     counts = hook_status or {}
     return int(counts.get("hooksAttempted") or 0), int(counts.get("hooksFailed") or 0)
 
@@ -184,7 +186,7 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
         "pre": marks.get(f"pre.{COMMAND}") or marks.get(COMMAND),
         "post": marks.get(f"post.{COMMAND}"),
     }
-    matching_rules = [rule for rule in rules if _fits(rule, pod)]
+    matching_rules = [rule for rule in rules if _selects_pod(rule, pod)]
     due: set[tuple[Any, ...]] = set()
     for phase, command in declared.items():
         if command:
@@ -196,7 +198,7 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
     return len(due)
 
 
-def _fits(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
+def _selects_pod(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a hook of the backup selects a pod."""
     if not includes(rule, pod["metadata"].get("namespace", "")):
         return False

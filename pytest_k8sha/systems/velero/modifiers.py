@@ -177,6 +177,7 @@ def _value(text: str) -> Any:
         return json.loads(text)
 
     try:
+        # NaN is the only float that differs from itself, and it stays a string.
         return json.loads(text) if float(text) == float(text) else text  # noqa: PLR0124, RUF100 - not a number
     except ValueError:
         return text

@@ -33,6 +33,7 @@ class Source(Part):
     attributes: dict[str, str] = Field(default_factory=dict, alias="volumeAttributes")
 
     def fit(self, source: Mapping[str, Any] | None) -> bool:
+        """Whether the ``nfs`` or ``csi`` field of a PersistentVolume matches."""
         if source is None:
             return False
         required = {"server": self.server, "path": self.path, "driver": self.driver}
@@ -58,6 +59,7 @@ class Conditions(Part):
     @field_validator("capacity", mode="before")
     @classmethod
     def _range(cls, text: Any) -> Any:
+        """Parses a range such as ``10Gi,100Gi``. An omitted end becomes 0, which means no limit."""
         return tuple(parse(end.strip() or 0) for end in str(text).split(","))
 
     @field_validator("modes", mode="before")

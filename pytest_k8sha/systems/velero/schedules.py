@@ -42,7 +42,9 @@ def resume(
     if len(paused) != 1 or value_at(paused[0], "status.phase") == "FailedValidation":
         return None
 
-    (schedule,), judge = paused, Judge()
+    # Judge the schedule as if it ran. The findings go to a judge of their own, not into the report.
+    (schedule,) = paused
+    judge = Judge()
     resumed = {
         **schedule,
         "spec": {**schedule["spec"], "paused": False},
@@ -56,11 +58,8 @@ def resume(
     except K8shaError:
         return None
 
-    if (
-        omitted
-        or judge.findings
-        or any(value_at(item, "spec.accessMode") == "ReadOnly" for item in locations)
-    ):
+    is_read_only = any(value_at(item, "spec.accessMode") == "ReadOnly" for item in locations)
+    if omitted or judge.findings or is_read_only:
         return None
 
     summary = f"Resume Schedule {name_of(schedule)}; a backup that was missed may start at once."
@@ -130,7 +129,7 @@ def _omitted_objects(
             if choice.takes(resource, labels) or (is_claim and choice.brings(key, pods)):
                 if is_claim and _skips(judge, name, choice, key, live):
                     yield (name, key.namespace), f"leaves out the data of {key}"
-            elif is_claim and "Pod." in unlisted:
+            elif is_claim and "Pod." in unlisted:  # KIND.GROUP, with the empty core group
                 message = f"{name} excludes it unless an included pod mounts it, and pods could not be read"
                 judge.inconclusive(key, message)
             else:

@@ -46,9 +46,9 @@ class Choice:
     def of(cls, template: Mapping[str, Any], kinds: Iterable[Kind] = ()) -> Self:
         """Parses a template. ``kinds`` are the cluster's kinds, which resolve short names such as ``deploy``."""
 
-        def resources_of(sort: str) -> list[str]:
+        def resources_of(prefix: str) -> list[str]:
             resource_lists = (
-                template.get(f"{sort}{scope}Resources") or [] for scope in ("", "NamespaceScoped")
+                template.get(f"{prefix}{scope}Resources") or [] for scope in ("", "NamespaceScoped")
             )
             return [_resource(resource, kinds) for some in resource_lists for resource in some]
 
@@ -82,11 +82,16 @@ class Choice:
     def brings(self, claim: Key, pods: Iterable[Mapping[str, Any]]) -> bool:
         """Whether backups include a claim regardless of its labels. Velero includes the claims that an included pod
         mounts."""
-        mounting = (labels_of(pod) for pod in pods if _mounts(pod, claim))
-        included = (
-            labels.get(LEFT_OUT) != "true" and self.takes("pods", labels) for labels in mounting
-        )
-        return _is_included(CLAIMS, self.included, self.excluded) and any(included)
+        if not _is_included(CLAIMS, self.included, self.excluded):
+            return False
+
+        for pod in pods:
+            if not _mounts(pod, claim):
+                continue
+            labels = labels_of(pod)
+            if labels.get(LEFT_OUT) != "true" and self.takes("pods", labels):
+                return True
+        return False
 
     def action(self, claim: Mapping[str, Any], volume: Mapping[str, Any]) -> str:
         """Returns the resource policy's action for the data of a claim, such as ``skip``. Empty if no rule matches."""
