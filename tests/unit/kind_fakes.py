@@ -89,7 +89,7 @@ def install(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Fakes:
         (folder / name).chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
     monkeypatch.delenv("KIND_EXPERIMENTAL_PROVIDER", raising=False)
-    for name in ("_SETTLE", "_GONE"):  # these make and remove their containers at once
+    for name in ("_SETTLE", "_REMOVAL_TIMEOUT"):  # these make and remove their containers at once
         monkeypatch.setattr(f"pytest_k8sha.systems.kind.engine.{name}", 0.01)
     return Fakes(folder)
 

@@ -36,7 +36,7 @@ _HAVE_HEALTH = {"Deployment", "StatefulSet", "DaemonSet"}
 _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
 
-def _member(member: Object, _: Scope) -> Iterator[Problem]:
+def _member_problems(member: Object, _: Scope) -> Iterator[Problem]:
     yield from unmet(
         member,
         "Ready",
@@ -44,7 +44,7 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
     )
 
 
-def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
+def _binding_problems(binding: Object, _: Scope) -> Iterator[Problem]:
     """Yields the problems in the status of a binding, and raises if that status is incomplete."""
     spec = binding["spec"]
     states = value_at(binding, "status.aggregatedStatus") or []
@@ -103,7 +103,10 @@ def _dispatch_problems(binding: Object, states: list[Object]) -> Iterator[Proble
 
 
 def _tolerates_forever(policy: Object, taint: Object) -> bool:
-    """The first toleration that matches a NoExecute taint decides."""
+    """Whether a propagation policy tolerates a taint without a time limit.
+
+    The first toleration that matches a NoExecute taint decides.
+    """
     cluster = {"spec": {"taints": [{**taint, "effect": "NoExecute"}]}}
     for toleration in value_at(policy, "spec.placement.clusterTolerations") or []:
         if admits(cluster, [toleration]):
@@ -123,6 +126,7 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
     if not selects(target.get("labelSelector") or {}, value_at(member, "metadata.labels") or {}):
         return False
 
+    # In Pull mode, the lost member's agent just stops reporting. In Push mode, the hub fails to reach it.
     ready_when_lost = "Unknown" if value_at(member, "spec.syncMode") == "Pull" else "False"
     for match in spec["addOnConditions"]:
         if match["conditionType"] != "Ready":
@@ -201,11 +205,14 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
             "member clusters", f"karmada-aggregated-apiserver does not answer: {reason}"
         )
     rules = {
-        ("work.karmada.io", kind): _binding
+        ("work.karmada.io", kind): _binding_problems
         for kind in ("ResourceBinding", "ClusterResourceBinding")
     }
     judge_objects(
-        judge, cluster, {("cluster.karmada.io", "Cluster"): _member, **rules}, "Cluster or binding"
+        judge,
+        cluster,
+        {("cluster.karmada.io", "Cluster"): _member_problems, **rules},
+        "Cluster or binding",
     )
 
 

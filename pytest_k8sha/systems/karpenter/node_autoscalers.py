@@ -141,6 +141,7 @@ class NodePool:
         return False
 
     def _requirements(self, key: str) -> list[Mapping[str, Any]]:
+        """Returns the pool's requirements for one label. A label that it sets on its nodes counts as one."""
         labels = {**labels_of(self._template), NODE_POOL: self.obj["metadata"]["name"]}
         listed = [r for r in self.node_spec.get("requirements") or [] if r.get("key") == key]
         if key not in labels:
@@ -177,11 +178,13 @@ def _values_to_try(requirements: Iterable[Mapping[str, Any]]) -> list[str]:
 def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
     """Evaluates a requirement, including Karpenter's additional operators Gte and Lte."""
     operator = str(requirement.get("operator"))
+    # Gte is Gt or In, and Lte is Lt or In.
     operators = [operator[:2], "In"] if operator in {"Gte", "Lte"} else [operator]
     return any(node_affinity.holds({**requirement, "operator": name}, labels) for name in operators)
 
 
 def _requested(pod: Mapping[str, Any], resource: str) -> Fraction:
+    """Returns the sum of the containers' requests for a resource."""
     requests = [
         (container.get("resources") or {}).get("requests") or {}
         for container in pod.get("containers") or []
@@ -201,6 +204,8 @@ class Karpenter(NodeAutoscaler):
         return [NodePool(obj) for obj in self.autoscalers.objects(GROUP, "NodePool")]
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
+        """Returns in how many values of the topology ``key``, besides ``existing``, Karpenter can add a node for a
+        pod."""
         # A pool whose taints the pod does not tolerate is meant for other pods, and is not mentioned.
         tolerated = [pool for pool in self.groups if pool.is_tolerated_by(pod)]
         refusals = {str(pool): pool.refusal(pod) for pool in tolerated}
@@ -226,6 +231,7 @@ class Karpenter(NodeAutoscaler):
         return Growth(len(added), f"the NodePools allow too few other values of {key}")
 
     def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
+        """Judges the pods that have the annotation do-not-disrupt and run on Karpenter's nodes."""
         pool_names = self._pool_names
         pools = self._pools
         annotated = (pod for pod in pods if annotations_of(pod).get(DO_NOT_DISRUPT) == "true")
@@ -254,6 +260,7 @@ class Karpenter(NodeAutoscaler):
             )
 
     def group_blockers(self) -> Iterator[Finding]:
+        """Lists as skipped each NodePool whose disruption budget is 0."""
         reason = (
             "a disruption budget of 0 nodes keeps Karpenter from "
             "replacing drifted nodes, but does not block drains"
@@ -263,7 +270,7 @@ class Karpenter(NodeAutoscaler):
 
     @cached_property
     def _pool_names(self) -> dict[str, str]:
-        """Returns the NodePool of each node that Karpenter manages."""
+        """The NodePool of each node that Karpenter manages, as ``NodePool NAME``."""
         return {
             node["metadata"]["name"]: f"NodePool {name}"
             for node in (*self.inventory.nodes, *self.inventory.resting)

@@ -1,4 +1,9 @@
-"""The rules of ``k8sha lint`` for keepalived.conf: for one host, and for the hosts that share an address."""
+"""The rules of ``k8sha lint`` for keepalived.conf: for one host, and for the hosts that share an address.
+
+The host with the highest priority holds the virtual address. A failed script without a weight makes its host
+give the address up. With a weight, it only changes the priority: 110 with the weight -5 still beats 100, so the
+address does not move.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,9 @@ VIRTUAL_ADDRESS = Rule(
 PASSWORD_LENGTH = 8
 USUAL_GAP = 10
 """The usual difference between the priorities of two hosts."""
+# Matches "vrrp_instance VI_1:" and "global_defs:".
 _YAML_HEADER = re.compile(r"(?m)^(?:vrrp_\w+ \S+|global_defs):[ \t\r]*$")
+# A line for Keepalived's preprocessor: an include, a condition on the host (@), a variable or a loop.
 PREPROCESSED = re.compile(r"(?m)^[ \t]*(?:include\w? |@|\$\w+=|~SEQ|~LST)")
 _NO_WEIGHT = "remove the weight, so that a host whose script fails gives up the address"
 
@@ -86,9 +93,9 @@ class Instance:
         total = 0
         for entry in self.block.entries("track_script"):
             script = self.script(entry.arguments[0])
-            weight = _integer(
-                "".join(entry.arguments[2:3]) or (script.value("weight") if script else "")
-            )
+            # An entry "NAME weight N" overrides the weight in the script's definition.
+            own_weight = "".join(entry.arguments[2:3])
+            weight = _integer(own_weight or (script.value("weight") if script else ""))
             if not weight:
                 return None
             total += abs(weight)
@@ -109,6 +116,7 @@ class Instance:
         remedy: str,
         severity: Severity | None = None,
     ) -> Finding:
+        """Returns a finding about this instance, at a line of its file."""
         message = f"vrrp_instance {self.block.name}: {message}"
         return rule.failed(code, self.file.at_line(line), message, remedy, severity)
 
@@ -217,11 +225,13 @@ def _holders(instances: Sequence[Instance]) -> dict[str, _Holders]:
 
 
 def _keep_two(kept: list[Instance], instance: Instance) -> None:
+    """Adds an instance until ``kept`` has two from different files."""
     if not kept or (len(kept) == 1 and kept[0].file is not instance.file):
         kept.append(instance)
 
 
 def _tracks(block: Block) -> bool:
+    """Whether an instance or a sync group tracks a script, a process or a file."""
     return any(
         child.children
         for kind in ("script", "process", "file")
@@ -235,6 +245,7 @@ def _checks_only_a_process(command: str) -> bool:
 
 
 def _syntax(instance: Instance) -> Iterator[Finding]:
+    """Yields the values of an instance that Keepalived rejects, ignores or truncates."""
     block = instance.block
     for keyword, default in (("virtual_router_id", "0"), ("priority", "100")):
         value = _integer(block.value(keyword, default))
@@ -261,10 +272,11 @@ def _syntax(instance: Instance) -> Iterator[Finding]:
 
 
 def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> Iterator[Finding]:
+    """Yields the reasons why the address would stay on a host whose proxy has failed."""
     block = instance.block
     weight = instance.weight
     line = instance.block.line_of("track_script")
-    # It needs no proxy.
+    # A host that forwards the traffic itself has no proxy to track.
     is_router = instance.root.all("virtual_server") or block.all("virtual_routes")
     if not (tracked_by_group or _tracks(block) or is_router):
         message = (
@@ -275,6 +287,7 @@ def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> 
 
     is_master = block.value("state").upper() == "MASTER"
     if weight and block.all("nopreempt") and not is_master:
+        # Keepalived ignores nopreempt in an instance that starts as MASTER.
         message = "a failed script only lowers the priority, and with nopreempt a higher priority never takes over"
         yield instance.mistake(
             VIRTUAL_ADDRESS, "weight-without-preemption", line, message, _NO_WEIGHT

@@ -30,13 +30,13 @@ ROLE_LABEL = "io.x-k8s.kind.role"
 CONTROL_PLANE = "control-plane"
 
 _ID = re.compile("[0-9a-f]{64}")
-_ANSWER = 20.0
+_QUERY_TIMEOUT = 20.0
 """The timeout in seconds of a query to the engine."""
-_ACT = 60.0
+_CHANGE_TIMEOUT = 60.0
 """The timeout in seconds of a command that changes something."""
 _SETTLE = 1.0
 """Seconds within which a container appears even though the process that requested it was killed."""
-_GONE = 60.0
+_REMOVAL_TIMEOUT = 60.0
 """The removal timeout in seconds: a node has gigabytes in many files, and is listed until the last is deleted."""
 
 
@@ -84,7 +84,7 @@ class Engine:
             return "no such command on PATH"
 
         try:
-            self.run("version", timeout=_ANSWER)
+            self.run("version", timeout=_QUERY_TIMEOUT)
         except K8shaError as error:
             return str(error).splitlines()[-1]
         return ""
@@ -95,14 +95,18 @@ class Engine:
         return {**os.environ, CHOICE: self.name}
 
     def run(
-        self, *arguments: str, timeout: float = _ACT, stdin: bytes | None = None, check: bool = True
+        self,
+        *arguments: str,
+        timeout: float = _CHANGE_TIMEOUT,
+        stdin: bytes | None = None,
+        check: bool = True,
     ) -> processes.Completed:
         return processes.run([self.name, *arguments], timeout=timeout, stdin=stdin, check=check)
 
     @cached_property
     def info(self) -> dict[str, Any]:
         answer: dict[str, Any] = json.loads(
-            self.run("info", "--format", "{{json .}}", timeout=_ANSWER).stdout
+            self.run("info", "--format", "{{json .}}", timeout=_QUERY_TIMEOUT).stdout
         )
         return answer
 
@@ -113,7 +117,9 @@ class Engine:
             return []
 
         containers = []
-        for item in json.loads(self.run("container", "inspect", *names, timeout=_ANSWER).stdout):
+        for item in json.loads(
+            self.run("container", "inspect", *names, timeout=_QUERY_TIMEOUT).stdout
+        ):
             labels = item["Config"].get("Labels") or {}
             state = str(item["State"].get("Status", "")).lower()
             containers.append(
@@ -133,13 +139,12 @@ class Engine:
             "--format",
             form % CLUSTER_LABEL,
         )
-        return set(self.run(*arguments, timeout=_ANSWER).stdout.split())
+        return set(self.run(*arguments, timeout=_QUERY_TIMEOUT).stdout.split())
 
     def ports(self, node: str) -> dict[str, Any]:
         """The addresses of a node container in its networks, and where each of its ports is published."""
-        item = json.loads(self.run("container", "inspect", node, timeout=_ANSWER).stdout)[0][
-            "NetworkSettings"
-        ]
+        inspected = self.run("container", "inspect", node, timeout=_QUERY_TIMEOUT)
+        item = json.loads(inspected.stdout)[0]["NetworkSettings"]
         networks = (item.get("Networks") or {}).values()
         addresses = [
             network.get(key) for network in networks for key in ("IPAddress", "GlobalIPv6Address")
@@ -150,7 +155,7 @@ class Engine:
         self,
         node: str,
         *command: str,
-        timeout: float = _ACT,
+        timeout: float = _CHANGE_TIMEOUT,
         stdin: bytes | None = None,
         check: bool = True,
     ) -> processes.Completed:
@@ -173,6 +178,7 @@ class Engine:
             if not names and (attempt or not settle):
                 break
             if names:
+                # The container survived a removal, and a frozen process cannot exit.
                 if attempt:
                     self.thaw(names)
                 removed += names
@@ -180,7 +186,9 @@ class Engine:
                     self.run("rm", "-f", "-v", *names, check=False)
 
         wait.wait_at_most(
-            lambda: not self.names(cluster), goal="the containers are gone", timeout=_GONE
+            lambda: not self.names(cluster),
+            goal="the containers are gone",
+            timeout=_REMOVAL_TIMEOUT,
         )
         remaining = self.names(cluster)
         if remaining:
@@ -190,7 +198,12 @@ class Engine:
             )
 
         volumes = self.run(
-            "volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER
+            "volume",
+            "ls",
+            "-q",
+            "--filter",
+            f"label={CLUSTER_LABEL}={cluster}",
+            timeout=_QUERY_TIMEOUT,
         )
         if volumes.stdout.split():
             self.run("volume", "rm", *volumes.stdout.split(), check=False)
@@ -199,7 +212,13 @@ class Engine:
     def thaw(self, names: Sequence[str]) -> None:
         """Thaws the processes that a killed runtime left frozen in these containers, so that they can exit."""
         inspected = self.run(
-            "container", "inspect", "--format", "{{.Id}}", *names, timeout=_ANSWER, check=False
+            "container",
+            "inspect",
+            "--format",
+            "{{.Id}}",
+            *names,
+            timeout=_QUERY_TIMEOUT,
+            check=False,
         )
         for container in inspected.stdout.split():
             if _ID.fullmatch(container):
@@ -215,21 +234,23 @@ class Engine:
             "--format",
             "{{.Names}}",
         )
-        return self.run(*arguments, timeout=_ANSWER).stdout.split()
+        return self.run(*arguments, timeout=_QUERY_TIMEOUT).stdout.split()
 
     def has_image(self, image: str) -> bool:
         return bool(self.image(image))
 
     def image(self, name: str) -> dict[str, Any]:
         """The image with this name; empty if the engine does not have it."""
-        answer = self.run(*commands.argv("image inspect {}", name), timeout=_ANSWER, check=False)
+        answer = self.run(
+            *commands.argv("image inspect {}", name), timeout=_QUERY_TIMEOUT, check=False
+        )
         if answer.code != 0:
             return {}
         return dict(json.loads(answer.stdout)[0])
 
     def created(self, container: str) -> str:
         """When a container was made, as a date."""
-        answer = self.run("container", "inspect", container, timeout=_ANSWER)
+        answer = self.run("container", "inspect", container, timeout=_QUERY_TIMEOUT)
         return str(json.loads(answer.stdout)[0]["Created"])
 
     def build(self, image: str, folder: Path, *, timeout: float) -> None:
@@ -246,17 +267,17 @@ class Engine:
         arguments = commands.argv("-o {} {}", archive, image)
         details = self.image(image) if self.name == "docker" else {}
         platform = "/".join(filter(None, map(details.get, ("Os", "Architecture", "Variant"))))
-        # Docker has --platform from version 28 on.
-        if (
-            not platform
-            or self.run(
+        if platform:
+            # Docker has --platform from version 28 on, so a failure falls back to the plain command.
+            saved = self.run(
                 "save", "--platform", platform, *arguments, timeout=timeout, check=False
-            ).code
-        ):
-            self.run("save", *arguments, timeout=timeout)
+            )
+            if not saved.code:
+                return
+        self.run("save", *arguments, timeout=timeout)
 
     def pull(self, image: str, *, timeout: float) -> str:
-        """Why the image could not be pulled; empty when it was."""
+        """Pulls an image. Returns why that failed, or "" if it succeeded."""
         try:
             name = full_name(image) if self.name == "podman" else image
             self.run("pull", "-q", *commands.argv("{}", name), timeout=timeout)

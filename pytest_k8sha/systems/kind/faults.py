@@ -28,7 +28,7 @@ _ASIDE = "/etc/kubernetes/k8sha-stopped"
 """The folder for the manifest of a stopped static pod; the kubelet does not watch it."""
 
 _ADMIN = "/etc/kubernetes/admin.conf"
-_COMM = 15
+_PROCESS_NAME_LENGTH = 15
 """The kernel truncates a process name to this length, and pkill matches the truncated name."""
 
 _LIVE = {"running", "paused"}
@@ -36,8 +36,8 @@ _LIVE = {"running", "paused"}
 
 _GRACE = 40.0
 """Kubelet gives a static pod 30 s to end. An API server whose etcd is gone does not end by itself."""
-_START = 90.0
-_HEAL = 180.0
+_START_TIMEOUT = 90.0
+_HEAL_TIMEOUT = 180.0
 
 
 class KindFaults:
@@ -118,8 +118,10 @@ class KindFaults:
         self._partitions.rejoin(self._node(node, self._nodes()).name, pod)
 
     def stop(self, component: str, member: int = 0) -> None:
+        """Stops a component gracefully by moving its manifest away, and kills it if it does not exit in time."""
         node = self._member(component, member)
         self._put_aside(node, component)
+        # A frozen process cannot handle the kubelet's SIGTERM.
         self._signal(node, component, "CONT")
         try:
             self._until_gone(node, component)
@@ -128,6 +130,7 @@ class KindFaults:
             self._until_gone(node, component)
 
     def kill(self, component: str, member: int = 0) -> None:
+        """Kills a component. Its manifest is moved away first, so that the kubelet does not restart it."""
         node = self._member(component, member)
         self._put_aside(node, component)
         self._signal(node, component, "KILL")
@@ -136,16 +139,17 @@ class KindFaults:
     def start(self, component: str, member: int = 0) -> None:
         node = self._member(component, member)
         self._move(node, component, _ASIDE, _MANIFESTS)
-        self._until_running(node, component, _START)
+        self._until_running(node, component, _START_TIMEOUT)
 
     def freeze(self, component: str, member: int = 0) -> None:
-        """Raises `EnvironmentFailure` when there is nothing to freeze."""
+        """Sends SIGSTOP to a component. Raises `EnvironmentFailure` when there is nothing to freeze."""
         node = self._member(component, member)
         if not self._signal(node, component, "STOP"):
             raise EnvironmentFailure(f"{component} is not running on {node}")
 
     def halted(self, component: str, member: int = 0) -> bool:
-        command = ("ps", "-o", "stat=", "-C", component[:_COMM])
+        """Whether a component is frozen: ``ps`` shows the state T for a stopped process."""
+        command = ("ps", "-o", "stat=", "-C", component[:_PROCESS_NAME_LENGTH])
         states = self._engine.execute(
             self._member(component, member), *command, check=False
         ).stdout.split()
@@ -177,19 +181,25 @@ class KindFaults:
         """Nothing was filled."""
 
     def member_of(self, identity: str) -> int | None:
+        """Returns the member that a leader election identity (``HOSTNAME_UUID``) belongs to, if any."""
         host = identity.rpartition("_")[0]
         members = [node.name for node in self._control_planes()]
         return members.index(host) if host in members else None
 
     def running(self, component: str) -> tuple[int, ...]:
-        """A frozen program counts; a program on a node that is down does not."""
+        """Returns the members on which a component runs.
+
+        A frozen program counts; a program on a node that is down does not.
+        """
         names = [node.name for node in self._control_planes()]
         return tuple(index for index, name in enumerate(names) if self._runs(name, component))
 
     def instance(self, component: str, member: int = 0) -> str:
         """Returns the pid in the node's container, which does not reuse pids while it runs."""
         node = self._member(component, member)
-        completed = self._engine.execute(node, "pgrep", "-o", "-x", component[:_COMM], check=False)
+        completed = self._engine.execute(
+            node, "pgrep", "-o", "-x", component[:_PROCESS_NAME_LENGTH], check=False
+        )
         return completed.stdout.strip() if completed.code == 0 else ""
 
     def heal(self) -> None:
@@ -211,9 +221,11 @@ class KindFaults:
 
         for node in self._control_planes():
             for component in COMPONENTS:
-                self._until_running(node.name, component, _HEAL)
+                self._until_running(node.name, component, _HEAL_TIMEOUT)
             goal = f"the API server on {node.name} is ready"
-            eventually(partial(self._is_ready, node.name), what=goal, timeout=_HEAL, interval=0.3)
+            eventually(
+                partial(self._is_ready, node.name), what=goal, timeout=_HEAL_TIMEOUT, interval=0.3
+            )
 
         for node in self._nodes():
             self._inside.start_kubelet(node.name)
@@ -242,6 +254,7 @@ class KindFaults:
         )
 
     def _member(self, component: str, member: int) -> str:
+        """Returns the name of a member's node. Raises `UsageError` for an unknown component or member."""
         if component not in COMPONENTS:
             raise UsageError("unknown component", value=component, allowed=COMPONENTS)
 
@@ -269,16 +282,17 @@ class KindFaults:
             self._engine.execute(node, "mv", f"{source}/{manifest}", f"{target}/{manifest}")
 
     def _signal(self, node: str, component: str, name: str) -> bool:
-        """Whether there was a process to signal."""
+        """Sends the signal ``name`` to a component. Returns whether there was a process to signal."""
+        command = ("pkill", f"-{name}", "-x", component[:_PROCESS_NAME_LENGTH])
+        return self._engine.execute(node, *command, check=False).code == 0
+
+    def _runs(self, node: str, component: str) -> bool:
         return (
             self._engine.execute(
-                node, "pkill", f"-{name}", "-x", component[:_COMM], check=False
+                node, "pgrep", "-x", component[:_PROCESS_NAME_LENGTH], check=False
             ).code
             == 0
         )
-
-    def _runs(self, node: str, component: str) -> bool:
-        return self._engine.execute(node, "pgrep", "-x", component[:_COMM], check=False).code == 0
 
     def _is_ready(self, node: str) -> bool:
         return self._ask(node, "/readyz") is not None
@@ -307,11 +321,11 @@ class KindFaults:
                 return ""
             return str(json.loads(lease)["spec"]["renewTime"])
 
-        before = eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
+        before = eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL_TIMEOUT)
         eventually(
             renewed,
             what=f"{node} renews its lease",
-            timeout=_HEAL,
+            timeout=_HEAL_TIMEOUT,
             accept=lambda at: at not in {"", before},
         )
 

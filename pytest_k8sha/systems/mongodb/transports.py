@@ -192,10 +192,11 @@ class Driver:
             ) from None
 
     def _connect(self) -> MongoClient[Document]:
+        """Connects to the server. If it rejects the password, connects again without one."""
         from pymongo import MongoClient
         from pymongo.errors import OperationFailure
 
-        # The API server proves the pod.
+        # The port-forward goes through the API server to this very pod, so its certificate is not verified.
         options: Document = {"tls": True, "tlsInsecure": True} if self._tls else {}
         options |= dict.fromkeys(
             ("socketTimeoutMS", "serverSelectionTimeoutMS"), self._timeout * 1000
@@ -211,11 +212,10 @@ class Driver:
             client.admin.command("ping")
         except BaseException as error:
             client.close()
-            if not (
-                self._login
-                and isinstance(error, OperationFailure)
-                and error.code == AUTHENTICATION_FAILED
-            ):
+            is_rejected = (
+                isinstance(error, OperationFailure) and error.code == AUTHENTICATION_FAILED
+            )
+            if not (self._login and is_rejected):
                 raise
 
             self._rejected, self._login = self._login["username"], {}
@@ -229,5 +229,5 @@ class Driver:
 
 
 def _summary(error: Exception) -> str:
-    """Omits PyMongo's description of its timeouts and its topology."""
+    """Returns the text of an error, without PyMongo's description of its timeouts and its topology."""
     return str(error).partition(" (configured timeouts")[0].partition(", Timeout:")[0]

@@ -20,6 +20,7 @@ _DURABLE = "set innodb_flush_log_at_trx_commit=1 and sync_binlog=1"
 
 
 def current_name(name: str) -> str:
+    """Returns a name in lower case, with the words of MySQL 8."""
     return name.lower().replace("master", "source").replace("slave", "replica")
 
 
@@ -35,17 +36,20 @@ class State:
     replicas: Sequence[str] = ()
     """The server ids of the connected replicas. Needed only for a writable server with channels."""
     _names: dict[str, str] = field(default_factory=dict, init=False)
+    """The server's own name for each variable, by its current name."""
 
     def __post_init__(self) -> None:
         for name in self.variables:
-            # A server may have both.
+            # A server may have both the old and the new name. The new one wins.
             if current_name(name) not in self.variables or current_name(name) == name:
                 self._names[current_name(name)] = name
 
     def __getitem__(self, name: str) -> str:
+        """Returns a variable by its current name, or "" if the server does not have it."""
         return self.variables.get(self._names.get(name, ""), "")
 
     def settings(self, *names: str) -> str:
+        """Formats those of the variables that the server has as ``NAME=VALUE``, with its own names."""
         return ", ".join(
             f"{self._names[name]}={self[name]}" for name in names if name in self._names
         )
@@ -67,6 +71,7 @@ class State:
         return self["read_only"] != "OFF"
 
     def status(self) -> Status:
+        """Returns the server's role. A primary accepts writes, is not a replica, and has its quorum."""
         identifiers = self._identifiers()
         writable = self._writable_replica_problem()
         primary = not self.is_read_only and not writable and not self._quorum_problem()
@@ -128,10 +133,9 @@ class State:
         )
 
     def _quorum_problem(self) -> str:
-        if self.is_galera and (self["wsrep_cluster_status"], self["wsrep_ready"]) != (
-            "Primary",
-            "ON",
-        ):
+        """Returns why a member of Galera or Group Replication is not part of a quorum, or ""."""
+        is_galera_ready = self["wsrep_cluster_status"] == "Primary" and self["wsrep_ready"] == "ON"
+        if self.is_galera and not is_galera_ready:
             return f"it is not in Galera's primary component ({self.settings('wsrep_cluster_status', 'wsrep_ready')})"
         if self.is_group and self._member_state() != "ONLINE":
             return f"its Group Replication state is {self._member_state()}"
@@ -142,10 +146,13 @@ class State:
         return ""
 
     def _component(self) -> str:
-        """Both sides of a split keep the cluster's UUID, so they are told apart by their size or their members.
+        """Identifies the side of a split that the server is on, if several members accept writes.
 
-        Galera's wsrep_incoming_addresses cannot be compared: it lacks the members that joined while this one waited for
-        its snapshot. Two equal sides of several members count as one, and only the missing writes reveal them.
+        Both sides of a split keep the cluster's UUID, so they are told apart by their size or their members.
+
+        Galera's wsrep_incoming_addresses cannot be compared: it lacks the members that joined while this one
+        waited for its snapshot. Two equal sides of several members count as one, and only the missing writes
+        reveal them.
         """
         if self.is_galera:
             size = self["wsrep_cluster_size"]
@@ -180,11 +187,13 @@ class State:
         return ""
 
     def replication(self) -> Replication:
+        """Describes how the database replicates and fails over, from the variables of its primary."""
         if self.is_galera:
             return self._galera()
         return self._group() if self.is_group else self._source()
 
     def _galera(self) -> Replication:
+        # The value looks like "evs.suspect_timeout = PT5S; pc.ignore_sb = false".
         options = dict(re.findall(r"([\w.]+) = ([^;]*)", self["wsrep_provider_options"]))
         split_brain_options = ("pc.ignore_sb", "pc.ignore_quorum")
         unsafe = [name for name in split_brain_options if options.get(name, "").lower() in _TRUE]

@@ -77,6 +77,7 @@ class PostgresConnection:
             return SqlStore(sql, self._table).read()
 
     def term(self, seq: int) -> str:
+        """Returns the timeline on which a write was acknowledged, or "" if that is unknown."""
         return self.store.returned.get(seq, "")
 
     def close(self) -> None:
@@ -100,13 +101,17 @@ class PostgresDatabase(RestorableDatabase):
         return PostgresSession(self.sql(member, timeout=timeout))
 
     def replication(self) -> Replication:
-        """Its operator's settings count too, also if the plan names the database."""
+        """Describes how the cluster replicates and fails over.
+
+        Its operator's settings count too, also if the plan names the database.
+        """
         explain = next((family.explain for family in self._families() if family.explain), None)
         if explain:
             return explain(self, super().replication())
         return super().replication()
 
     def _families(self) -> list[Family]:
+        """Returns the operators whose labels its pods have."""
         labels = {f"{key}={value}" for pod in self.pods() for key, value in labels_of(pod).items()}
         return [family for family in POSTGRES_FAMILIES if set(family.marks.split(",")) <= labels]
 
@@ -117,7 +122,10 @@ class PostgresDatabase(RestorableDatabase):
         table: str,
         timeout: float,
     ) -> Iterator[Session]:
-        """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
+        """Yields sessions to try in turn: with the server's own login, and then with a temporary role.
+
+        Most operators let the superuser log in only over the Unix socket.
+        """
         yield PostgresSession.connect(server, timeout)
         password = token_hex(16)
         self.cluster.run.secrets.add(password)
@@ -214,7 +222,8 @@ class Postgres(PostgresDatabase):
     def pods(self) -> list[Object]:
         """Returns its current pods, sorted by name."""
         selector = f"{self.family.marks},{self.family.group}={self.name}"
-        selector += f",{CITUS}={self.citus_group}" if self.citus_group else ""
+        if self.citus_group:
+            selector += f",{CITUS}={self.citus_group}"
         pods = self.cluster.resource("v1", "Pod").list(self.namespace, labels=selector)
         return sorted(pods, key=lambda pod: str(pod["metadata"]["name"]))
 

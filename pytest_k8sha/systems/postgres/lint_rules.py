@@ -17,6 +17,7 @@ HOME = "/var/lib/postgresql"
 
 
 def _data_directory(server: Container) -> str | None:
+    """Returns the server's data directory, or None if the manifests do not show it for certain."""
     if server.unseen_mounts and (setting(server, "config_file") or setting(server, "D")):
         return None  # a configuration file there may set data_directory
 
@@ -30,6 +31,7 @@ def _data_directory(server: Container) -> str | None:
     if major == NEWEST:
         return server.value("PGDATA")
 
+    # The official image moved its default in version 18.
     return server.value("PGDATA", f"{HOME}/{major}/docker" if major >= 18 else f"{HOME}/data")
 
 
@@ -43,14 +45,18 @@ def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, images=["postgres"])
 def _replicas(server: Container) -> Iterator[Finding]:
-    if server_of(server):
-        for init in server.pod.containers:
-            if init.is_init and init.argv:
-                for command in init.scripts[0].runs("pg_basebackup"):
-                    yield from _clone(server, init, command)
+    """Checks each pg_basebackup with which an init container copies the primary."""
+    if not server_of(server):
+        return
+
+    for init in server.pod.containers:
+        if init.is_init and init.argv:
+            for command in init.scripts[0].runs("pg_basebackup"):
+                yield from _clone(server, init, command)
 
 
 def _clone(server: Container, init: Container, command: Command) -> Iterator[Finding]:
+    """Reports a pg_basebackup whose copy the server does not use, or that cannot log in to the primary."""
     script = init.scripts[0]
     pod = server.pod
     directory = _data_directory(server)
@@ -65,18 +71,21 @@ def _clone(server: Container, init: Container, command: Command) -> Iterator[Fin
         )
 
     user = script.resolve(command.option("-U", "--username"))
+    # Collect the variables that hold this user's password, in primary_conninfo and in PGPASSWORD.
     names = {*re.findall(rf"user={re.escape(user)} password=\$\{{?(\w+)", script.text)}
     names |= {*re.findall(r"^\$\{?(\w+)", command.assignments.get("PGPASSWORD", ""))}
     # A variable with a literal value has been replaced.
     password = command.assignments.get("PGPASSWORD")
     if password:
         names |= {name for name in command.variables if script.constants.get(name) == password}
+    # Variables that differ only in their name hold the same password.
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
         yield REPLICATION.failed(
             "two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo"
         )
 
+    # The primary's users and pg_hba.conf are known only if it is pod 0 of this StatefulSet.
     host = script.resolve(command.option("-h", "--host"))
     if not host.startswith(f"{pod.name}-0.") or has_unseen_init_scripts(server):
         return

@@ -126,10 +126,14 @@ class PostgresSession:
         )
 
     def _commit_locally(self, statement: str) -> None:
-        """The commit is flushed and sent to the replicas at once, whatever the server's setting, and awaits none."""
+        """Runs a statement without waiting for a synchronous replica.
+
+        The commit is flushed and sent to the replicas at once, whatever the server's setting, and awaits none.
+        """
         self._sql(f"DO $$BEGIN SET LOCAL synchronous_commit TO local; {statement}; END$$")
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
+        """Inserts one row, and returns the timeline on which it was written."""
         values = f"({seq:d}, '{b64encode(payload).decode()}')"
         [(timeline,)] = self._sql(
             f"INSERT INTO {table} (seq, payload) VALUES {values} RETURNING {TIMELINE}"  # noqa: S608 - a generated name, a number and base64
@@ -143,6 +147,7 @@ class PostgresSession:
         return [int(seq) for (seq,) in self._sql(f"SELECT seq FROM {table}")]  # noqa: S608 - a generated name
 
     def replication_problem(self) -> str:
+        """Describes why a replica is behind. Empty if it is configured to lag."""
         if self.status().primary:
             return "it is a primary"
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 _MEMBERS = frozenset({"cluster", "instance", "node", "pod"})
 """Labels that differ between the members of a healthy group."""
+# An expression for the age of a process: "mysql_global_status_uptime" or "time() - process_start_time_seconds".
 _AGE = re.compile(
     r"(?:\w+(?:uptime(?:_in)?_seconds|_status_uptime)|time\(\) - \w+_(?:start|boot)_time\w*)(?:\{.*\})?"
 )
@@ -27,12 +28,15 @@ _AGE = re.compile(
 def mistakes_of(
     rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: FieldPath
 ) -> Iterator[Finding]:
+    """Yields the mistakes in the condition and the templates of an alert. ``series`` describes the result of
+    ``root``."""
     root = promql.unwrap(root)
     yield from _always_fires(root, series, at / "expr")
     yield from _healthy_series(root, at / "expr")
     if isinstance(root, ast.BinaryExpr) and (operator := str(root.op)) in MIRRORED:
         left = promql.unwrap(root.lhs)
         right = promql.unwrap(root.rhs)
+        # The number may be on either side: "5 < x" is read as "x > 5".
         for operand, comparison, threshold in (
             (left, operator, right),
             (right, MIRRORED[operator], left),
@@ -48,6 +52,11 @@ def mistakes_of(
                         "for-outlasts-age", at / "for", message, "remove for, or shorten it"
                     )
 
+    yield from _template_mistakes(rule, series, at)
+
+
+def _template_mistakes(rule: Object, series: Series, at: FieldPath) -> Iterator[Finding]:
+    """Reports a template that prints a dropped label, and a label that contains the changing value."""
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             dropped = [
@@ -72,6 +81,7 @@ def mistakes_of(
 
 
 def _always_fires(root: ast.Expr, series: Series, at: FieldPath) -> Iterator[Finding]:
+    """Reports an expression that returns a series whatever the values are. An alert fires for each series."""
     if not promql.selectors(root):  # a heartbeat such as vector(1)
         return
     if isinstance(root, ast.BinaryExpr) and root.modifier and root.modifier.return_bool:
@@ -124,6 +134,7 @@ def _healthy_series(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
 
 
 def _selects(selector: ast.VectorSelector, label: str, *values: str) -> bool:
+    """Whether a selector certainly accepts all of these values of a label."""
     matchers = [
         (operator, pattern)
         for name, operator, pattern in promql.matchers(selector)
@@ -149,6 +160,7 @@ def _threshold(
 def _selector_threshold(
     selector: ast.VectorSelector, condition: str, context: RuleContext, at: FieldPath
 ) -> Iterator[Finding]:
+    """Reports a threshold on a counter, and an alert on ``up`` that misses a target that has vanished."""
     name = promql.metric_name(selector)
     metric = exporters.describe(name)
     if metric and metric.is_counter and condition.startswith(">"):

@@ -1,4 +1,8 @@
-"""Asks a server whether the series of a rule exist, and tells a wrong selector from one that waits for a failure."""
+"""Asks a server whether the series of a rule exist, and tells a wrong selector from one that waits for a failure.
+
+A missing series is *certain* if it will not appear by itself, as with a misspelled metric or an unknown job. It
+is not certain if an event may create it, as with ``code="500"`` before the first error.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,11 @@ _BY_INVENTORY = ("kube_", "kubelet_", "node_", "container_")
 
 @dataclass
 class SeriesSearch:
-    """``names`` are the metrics of the last ``history`` seconds, and ``recorded`` those of the recording rules."""
+    """Looks up the selectors of rules on one server, and caches the answers.
+
+    ``has_result`` runs a query. ``names`` are the metrics of the last ``history`` seconds, and ``recorded``
+    those of the recording rules. ``optional`` is a regular expression for the metrics that may be missing.
+    """
 
     has_result: Callable[[str], bool]
     names: Collection[str]
@@ -33,6 +41,7 @@ class SeriesSearch:
     _exists: dict[str, bool] = field(default_factory=dict)
 
     def missing(self, query: str) -> list[MissingSeries]:
+        """Returns the series that a query needs and that the server does not have."""
         try:
             return self._missing(promql.parse(query))
         except (promql.InvalidExpression, promql.UnsupportedExpression) as reason:
@@ -71,6 +80,7 @@ class SeriesSearch:
         return min(candidates, key=gravity, default=[])
 
     def _search(self, selector: ast.VectorSelector) -> MissingSeries | None:
+        """Returns why a selector finds no series, or None if it finds some or need not."""
         name = promql.metric_name(selector)
         matchers = [
             matcher for matcher in promql.matchers(selector) if not name or matcher[0] != "__name__"
@@ -96,6 +106,7 @@ class SeriesSearch:
                 return MissingSeries(f"{name} has no series with {text} yet", is_certain=False)
             return MissingSeries(f"{name} has no series with {text}", is_certain=True)
 
+        # A matcher that rejects the empty value needs its label to exist.
         for label, operator, value in matchers:
             if promql.accepts(operator, value, "") is False and not self._exist(
                 name, [*targets, (label, "!=", "")]
@@ -109,6 +120,7 @@ class SeriesSearch:
         )
 
     def _unknown_metric(self, name: str) -> MissingSeries:
+        """Explains a metric that the server does not have at all."""
         if name in self.recorded:
             return MissingSeries(f"the recording rule {name} has no result yet", is_certain=False)
 
@@ -117,7 +129,7 @@ class SeriesSearch:
         removed = exporters.not_exported(name)
         if removed:
             return MissingSeries(f"{problem}: {removed[0]}", is_certain=True)
-        if ":" in name:
+        if ":" in name:  # by convention, only recording rules use colons
             return MissingSeries(
                 f"{problem}, and no rule of this server records it", is_certain=True
             )
@@ -139,7 +151,10 @@ class SeriesSearch:
         return MissingSeries(problem, is_certain=True)
 
     def _exist(self, name: str, matchers: list[tuple[str, str, str]]) -> bool:
-        """The history is read only if there is no current series, because that costs more."""
+        """Whether a selector has a series now or in the history.
+
+        The history is read only if there is no current series, because that costs more.
+        """
         selector = promql.matchers_text(name, matchers)
         if selector not in self._exists:
             queries = f"count({selector})", f"count(last_over_time({selector}[{self.history}s]))"
@@ -160,5 +175,5 @@ def _is_misspelling(name: str, other: str) -> bool:
 
     part, other_part = differences[0]
     is_close = SequenceMatcher(None, part, other_part).ratio() >= 0.8
-    # unlike available and unavailable.
+    # The same first letters rule out opposites, such as "available" and "unavailable".
     return is_close and part.isalpha() and part[:2] == other_part[:2]

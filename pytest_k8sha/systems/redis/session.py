@@ -81,6 +81,7 @@ def _first_slot(slots: str) -> int:
 
 @cache
 def _hash_tag(slot: int) -> int:
+    """Returns the first number that hashes to a slot. Redis Cluster hashes only the part of a key in braces."""
     return next(number for number in count() if crc_hqx(b"%d" % number, 0) % SLOTS == slot)
 
 
@@ -101,13 +102,15 @@ class RedisSession(Client):
         return Shard.parse(self.values("CLUSTER NODES"))
 
     def optional(self, command: str) -> list[str]:
-        """Returns no values if the command is unknown, disabled or not permitted."""
+        """Runs a command, and returns no values if it is unknown, disabled or not permitted."""
         try:
             return self.values(command)
         except SqlRefused:
             return []
 
     def setting(self, name: str) -> str | None:
+        """Returns a configuration value, or None if it cannot be read. CONFIG GET replies with the name and the
+        value."""
         return next(iter(self.optional(f"CONFIG GET {name}")[1:]), None)
 
     def status(self) -> Status:
@@ -188,12 +191,16 @@ class RedisSession(Client):
             self(f"DEL {self._key(table)}")
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
+        """Appends a record to the list, and waits for as many replicas as the plan says.
+
+        Raises `Inconclusive` if the write was applied, but too few replicas confirmed it.
+        """
         try:
             key = self._key(table)
         except Inconclusive as error:
             raise SqlRefused(str(error)) from error  # nothing was written
 
-        # A write that a proxy delays must not create the list again after the trial has deleted it.
+        # A write that a proxy delays must not create the list again after the experiment has deleted it.
         item = f"{key} {seq:d}:{payload.hex()}"
         if not self.is_remote or self.values(f"RPUSHX {item}") == ["0"]:
             self(f"RPUSH {item}")

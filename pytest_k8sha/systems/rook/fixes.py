@@ -66,6 +66,7 @@ def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
     growth = 1.0
     for code in problem.code.split(","):
         cause, _, field = code.partition(":")
+        # The field "dataPools[0]" gives "/spec/dataPools/0". A CephBlockPool has no field, and gives "/spec".
         path = f"/spec/{field.replace('[', '/').removesuffix(']')}".removesuffix("/")
         pool = _at(owner, path)
         size = int(value_at(pool, "replicated.size") or 0)
@@ -82,6 +83,7 @@ def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
         else:
             return None
 
+        # The patch must fail if the pool has changed or moved in its list. All tests come before the first change.
         guards = {"replicated/size": size} | ({"name": pool["name"]} if pool.get("name") else {})
         tests = [
             {"op": "test", "path": f"{path}/{key}", "value": value} for key, value in guards.items()
@@ -109,13 +111,17 @@ def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
 
 
 def _at(obj: Any, path: str) -> Any:
+    """Returns the value at a JSON pointer."""
     for key in path.split("/")[1:]:
         obj = obj[int(key)] if isinstance(obj, list) else obj[key]
     return obj
 
 
 def _is_changeable(ceph: Object) -> bool:
-    """Rook does not resize the pools of a stretch cluster, and does not run the daemons of an external one."""
+    """Whether a Ceph cluster is healthy, and Rook would apply a change to it.
+
+    Rook does not resize the pools of a stretch cluster, and does not run the daemons of an external one.
+    """
     is_special = value_at(ceph, "spec.mon.stretchCluster.zones") or value_at(
         ceph, "spec.external.enable"
     )
@@ -137,15 +143,14 @@ def ready_daemons(cluster: Cluster, namespace: str, daemon: str) -> list[Object]
 
 
 def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
-    nodes = [
-        pod["spec"].get("nodeName")
-        for pod in ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)
-    ]
-    return (
-        len(nodes)
-        == len(set(nodes))
-        == (value_at(ceph, f"spec.{daemon}.count") or DAEMONS[daemon][1])
-    )
+    """Whether all daemons of a kind are ready, each on its own node."""
+    pods = ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)
+    nodes = [pod["spec"].get("nodeName") for pod in pods]
+    if len(nodes) != len(set(nodes)):
+        return False
+
+    _, default_count = DAEMONS[daemon]
+    return len(nodes) == (value_at(ceph, f"spec.{daemon}.count") or default_count)
 
 
 def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:

@@ -81,6 +81,8 @@ def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _is_stray_config(config_map: Object, scope: Scope) -> bool:
+    """Whether a ConfigMap is named like vcluster's configuration, holds no file and no values, and is used by no
+    pod."""
     name = name_of(config_map)
     if not re.fullmatch(r"vcluster-(.*-)?config", name):
         return False
@@ -94,7 +96,7 @@ def _is_stray_config(config_map: Object, scope: Scope) -> bool:
 
 
 def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
-    """A selector that has the release's name, such as ``team-vcluster``, as the value of ``app``."""
+    """Reports a selector that has the release's name, such as ``team-vcluster``, as the value of ``app``."""
     app = required_labels(value_at(obj, path)).get("app", "")
     labelled = [*(pod.labels for pod in scope.pods), *map(labels_of, scope.objects("", "Service"))]
     if app.endswith("-vcluster") and not any(labels.get("app") == app for labels in labelled):
@@ -140,10 +142,10 @@ def _network_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 
 def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Finding]:
+    """Reports at ``obj`` the connections that the policies ``together`` wrongly block or leave open."""
+    # These imports are slow, and rarely needed.
     from pytest_k8sha.rules.tenancy.network import policy
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-
-    # slow, and rarely needed.
     from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork
 
     try:
@@ -164,6 +166,7 @@ def _connections(obj: Object, labels: dict[str, str], together: list[Object]) ->
 
 
 def _peers(obj: Object) -> Iterator[Finding]:
+    """Reports an ingress rule that opens every port of the control plane to all pods of its namespace."""
     for number, rule in enumerate(obj["spec"].get("ingress") or []):
         for index, peer in enumerate(rule.get("from") or []):
             if peer == {"podSelector": {}} and not rule.get("ports"):
@@ -177,6 +180,7 @@ def _peers(obj: Object) -> Iterator[Finding]:
 
 @lint_rule(NO_MATCH, kinds=[("monitoring.coreos.com", "ServiceMonitor")])
 def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports a monitor of a vcluster that has the wrong label, port or scheme."""
     if not _selected_vcluster(monitor, "spec.selector"):
         return
 

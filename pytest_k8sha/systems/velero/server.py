@@ -93,10 +93,10 @@ class Server:
         self.namespace = namespace
         self.log = folder / "velero.log"
         self._folder = folder
-        self._words = command
+        self._command = command
         self._journal = journal
         self._program: processes.Program | None = None
-        self._entry = 0
+        self._journal_entry = 0
 
     def start(self) -> None:
         """Starts the server. Raises `NotEvaluated` if its port stays in use."""
@@ -109,7 +109,7 @@ class Server:
             raise NotEvaluated(problem, remedy="free that port") from error
 
         if self._journal:
-            self._entry = self._journal.intent(
+            self._journal_entry = self._journal.intent(
                 "process", place=str(self._folder), role="velero", kin=KIN
             )
 
@@ -119,7 +119,7 @@ class Server:
             "VELERO_NAMESPACE": self.namespace,
         }
         self._program = processes.start(
-            self._words,
+            self._command,
             log=self.log,
             env=env,
             cwd=self._folder,
@@ -127,7 +127,9 @@ class Server:
             detached=True,
         )
         if self._journal:
-            self._journal.made(self._entry, pid=self._program.pid, created=self._program.id.created)
+            self._journal.made(
+                self._journal_entry, pid=self._program.pid, created=self._program.id.created
+            )
 
     def end(self) -> None:
         """Stops the server and its plugin processes. Idempotent."""
@@ -140,7 +142,7 @@ class Server:
             stray.end(1.0)
 
         if self._journal:
-            self._journal.gone([self._entry])
+            self._journal.gone([self._journal_entry])
 
     def keep(
         self, store: ObjectStorePlan, name: str = "default", *, read_only: bool = False
@@ -271,6 +273,6 @@ def _install(cluster: Cluster, program: Path, folder: Path, namespace: str) -> N
         "metadata": {"name": "velero", "namespace": namespace},
         "spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": template},
     }
-    space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
-    cluster.apply([*definitions, space, deployment])
+    namespace_object = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
+    cluster.apply([*definitions, namespace_object, deployment])
     cluster.await_kinds(definitions)  # the server exits immediately if a CRD is missing

@@ -105,11 +105,14 @@ def check_restore(
 def restores(
     judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan, source: Cluster | None = None
 ) -> Interval:
-    """Restores into scratch namespaces with the cluster's own Velero. Checks that each backed-up object of the plan's
-    namespaces is restored unchanged, that volumes contain their files, and that no hook failed. ``source`` is the
-    cluster that was backed up, if it is a different one. Objects with effects outside their namespace are excluded; the
-    other workloads do start. Velero's own status is reported, but is not enough to pass. Returns the duration in
-    seconds."""
+    """Restores into scratch namespaces with the cluster's own Velero, and returns the duration in seconds.
+
+    Checks that each backed-up object of the plan's namespaces is restored unchanged, that volumes contain their
+    files, and that no hook failed. Velero's own status is reported, but is not enough to pass. Objects with
+    effects outside their namespace are excluded; the other workloads do start.
+
+    ``source`` is the cluster that was backed up, if it is a different one.
+    """
     expected.control_namespaces(judge, stored, plan)
     excluded = external_effects.left_out(stored, plan)
     disks = [key for key in volumes.on_disks(stored) if key.namespace in plan.namespaces]
@@ -243,13 +246,14 @@ def moves(
     excluded = external_effects.unwanted(stored, plan)
     restorable = expected.expected_objects(_without(judge, stored, excluded), {}, rules)
     expected_objects = {
-        key: obj for key, obj in restorable.items() if not _velero(key, plan.namespace)
+        key: obj for key, obj in restorable.items() if not _is_part_of_velero(key, plan.namespace)
     }
     target.apply(manifests.load(plan.new_cluster.apply))
     with server.running(
         target, folder, namespace=plan.namespace, restores_only=True, journal=journal
     ) as velero:
         velero.keep(plan.store, stored.location, read_only=True)
+        # This server does not sync backups from the store, so it needs the Backup object to be created for it.
         metadata = {"name": stored.name, "labels": stored.labels}
         about = {"metadata": metadata, "spec": stored.spec, "status": stored.status}
         target.resource(API, "Backup").apply(about, plan.namespace)
@@ -297,7 +301,7 @@ def restore_duration(velero_status: Mapping[str, Any]) -> Interval:
     return Interval(elapsed - 1, elapsed + 1).at_least(0.0)
 
 
-def _velero(key: backups.Key, namespace: str) -> bool:
+def _is_part_of_velero(key: backups.Key, namespace: str) -> bool:
     """Whether an object is part of Velero itself, which the new cluster has already."""
     if key.kind == "CustomResourceDefinition":
         return key.name.endswith(".velero.io")
@@ -345,13 +349,15 @@ def _await_completion(
     deadline = clock.Deadline(timeout)
     status = dict[str, Any]()
     attempts = 0
-    name, space, version = (
-        created["metadata"][key] for key in ("name", "namespace", "resourceVersion")
-    )
+    name = created["metadata"]["name"]
+    namespace = created["metadata"]["namespace"]
+    version = created["metadata"]["resourceVersion"]
     for event in watch(
-        restores, space, fields=f"metadata.name={name}", timeout=timeout, version=version
+        restores, namespace, fields=f"metadata.name={name}", timeout=timeout, version=version
     ):
-        for restore in event.object if event.type == "RELISTED" else [event.object]:
+        # If the watch had to list again, the event holds a list of objects.
+        objects = event.object if event.type == "RELISTED" else [event.object]
+        for restore in objects:
             status = restore.get("status") or {}
             attempts = attempts + 1
             if status.get("phase") in ENDED:
@@ -370,6 +376,7 @@ def _report_comparison(
     unlisted: Mapping[str, str],
     velero_status: Mapping[str, Any],
 ) -> None:
+    """Reports each expected object that is missing or differs in ``live``. ``unlisted`` has the unreadable kinds."""
     judge.control(bool(expected_objects), "the archive holds objects that a restore brings")
     restored = {key: expected.comparable(live[key]) for key in expected_objects if key in live}
     comparison = completeness.compare(expected_objects, restored, unlisted)

@@ -28,6 +28,7 @@ FILES, SNAPSHOT = "PodVolumeBackup", "CSISnapshot"
 """The backup methods for which a restore creates a new volume."""
 
 PLACE = "/k8sha/volume"
+"""Where the helper pod mounts a claim."""
 
 
 @check(
@@ -162,6 +163,7 @@ def compared(
 
 
 def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
+    """Returns the digests of a claim's files, which a helper pod reads."""
     with helper_pod.reading(cluster, key.namespace, {PLACE: key.name}, plan.image) as pod:
         return file_digests.read(pod, PLACE, plan.takes)
 
@@ -169,15 +171,15 @@ def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
 def _gets_new_volume(stored: Stored, key: Key) -> bool:
     """Whether a restore creates a new volume for a claim. It does for copied data, and for unsaved data whose volume is
     deleted with its claim."""
-    volume = (
-        stored.objects.get(
-            Key("", "PersistentVolume", "", stored.objects[key]["spec"]["volumeName"])
-        )
-        or {}
-    )
+    volume_name = stored.objects[key]["spec"]["volumeName"]
+    volume = stored.objects.get(Key("", "PersistentVolume", "", volume_name)) or {}
     deleted_with_claim = (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
+    with_new_volume = {FILES, SNAPSHOT}
+    if deleted_with_claim:
+        with_new_volume.add("")
+
     methods = _methods(stored, key)
-    return bool(methods) and methods <= {FILES, SNAPSHOT, *([""] if deleted_with_claim else [])}
+    return bool(methods) and methods <= with_new_volume
 
 
 def _claims(stored: Stored) -> list[Key]:
@@ -190,10 +192,12 @@ def _claims(stored: Stored) -> list[Key]:
 
 
 def _methods(stored: Stored, key: Key) -> set[str]:
+    """Returns the methods by which a claim's data was backed up. An entry without a method gives ""."""
     return {str(entry.get("backupMethod") or "") for entry in _entries(stored, key)}
 
 
 def _entries(stored: Stored, key: Key) -> list[dict[str, Any]]:
+    """Returns the entries of the volumeinfo file for a claim."""
     return [
         e
         for e in stored.volumes
