@@ -287,12 +287,8 @@ class KindFaults:
         return self._engine.execute(node, *command, check=False).code == 0
 
     def _runs(self, node: str, component: str) -> bool:
-        return (
-            self._engine.execute(
-                node, "pgrep", "-x", component[:_PROCESS_NAME_LENGTH], check=False
-            ).code
-            == 0
-        )
+        command = ("pgrep", "-x", component[:_PROCESS_NAME_LENGTH])
+        return self._engine.execute(node, *command, check=False).code == 0
 
     def _is_ready(self, node: str) -> bool:
         return self._ask(node, "/readyz") is not None

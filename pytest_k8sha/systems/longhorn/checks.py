@@ -100,23 +100,25 @@ def _accepts(spec: Object, status: Object, selector: list[str] | None) -> bool:
 
 
 def _has_room(disk: Object, status: Object, volume: Object) -> bool:
+    """Whether a disk can take a new replica of the volume, and still keep `MIN_FREE` free."""
     spec = volume["spec"]
     total = status.get("storageMaximum", 0)
     unreserved = total - disk.get("storageReserved", 0) - status.get("storageScheduled", 0)
-    return (
-        _accepts(disk, status, spec.get("diskSelector"))
-        and (disk.get("diskType") == "block") == (spec.get("dataEngine") == "v2")
-        and 0
-        < int(spec.get("size") or 0)
-        <= min(unreserved, status.get("storageAvailable", 0) - total * MIN_FREE)
-    )
+    if not _accepts(disk, status, spec.get("diskSelector")):
+        return False
+    # The v2 data engine uses block disks, and v1 the others.
+    if (disk.get("diskType") == "block") != (spec.get("dataEngine") == "v2"):
+        return False
+
+    room = min(unreserved, status.get("storageAvailable", 0) - total * MIN_FREE)
+    return bool(0 < int(spec.get("size") or 0) <= room)
 
 
 def _volume_problems(volume: Object) -> Iterator[str]:
     spec = volume["spec"]
     status = volume.get("status") or {}
     layout = spec.get("dataLayout") or {}
-    # It has one replica, and tolerates one lost chunk per parity chunk.
+    # A sharded volume has one replica, and tolerates one lost chunk per parity chunk.
     if layout.get("type") == "sharded":
         if int(layout.get("parityChunks") or 0) < COPIES - 1:
             yield Problem(f"{layout.get('parityChunks') or 0} parity chunks", "few-parity-chunks")
@@ -125,15 +127,11 @@ def _volume_problems(volume: Object) -> Iterator[str]:
 
     robustness = status.get("robustness") or "unknown"
     # Longhorn reports the robustness only while a volume is attached; otherwise it is `unknown`.
-    if robustness != "healthy" and not (
-        robustness == "unknown" and status.get("state") != "attached"
-    ):
-        message = (
-            "it is attached, but its health is unknown"
-            if robustness == "unknown"
-            else f"it is {robustness}"
-        )
-        yield Problem(message, f"unhealthy:{robustness}")
+    if robustness == "unknown":
+        if status.get("state") == "attached":
+            yield Problem("it is attached, but its health is unknown", "unhealthy:unknown")
+    elif robustness != "healthy":
+        yield Problem(f"it is {robustness}", f"unhealthy:{robustness}")
 
 
 _VOLUMES = Storage(

@@ -46,7 +46,8 @@ def check_placement(cluster: Cluster, judge: Judge) -> None:
         raise NotEvaluated("there is no Volume")
 
     hosts: dict[str, list[str]] = {}
-    for spec in (replica["spec"] for replica in cluster.snapshot.current(API_VERSION, "Replica")):
+    for replica in cluster.snapshot.current(API_VERSION, "Replica"):
+        spec = replica["spec"]
         # An inactive replica shares its data with an active one, during an upgrade or a migration.
         if spec.get("nodeID") and not spec.get("failedAt") and spec.get("active", True):
             hosts.setdefault(spec.get("volumeName", ""), []).append(spec["nodeID"])
@@ -57,7 +58,7 @@ def check_placement(cluster: Cluster, judge: Judge) -> None:
     }
     for volume in volumes:
         placed = sorted(hosts.get(name_of(volume), []))
-        if placed[1:]:
+        if len(placed) > 1:
             problems = placement_problems(
                 volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true"
             )

@@ -56,7 +56,10 @@ class Bucket:
         return str(self._minio)
 
     def write(self, seq: int, payload: bytes) -> Outcome:
-        """A failed upload may have been stored, so it never counts as refused."""
+        """Uploads one object.
+
+        A failed upload may have been stored, so it never counts as refused.
+        """
         client = self._minio.client(self._host, self._address)
         self._attempted.append(seq)
         try:
@@ -80,19 +83,26 @@ class Bucket:
         return records
 
     def get(self, seq: int) -> list[Record]:
+        """Reads one object through the same address as the writes. Empty if that fails."""
         return self._cat(self._minio.client(self._host, self._address), [seq], self._timeout)[0]
 
     def download(self, numbers: Sequence[int]) -> tuple[list[Record], str]:
+        """Reads objects from the current pod's own server. Returns those that exist, and the last error or ""."""
         return self._cat(self._minio.client(self._host), list(numbers), 60.0)
 
     def require_client(self) -> None:
         self._minio.client(self._host).require("--version")
 
     def is_missing_on(self, server: str) -> bool:
+        """Whether a server says that the bucket does not exist, and so is not part of this deployment."""
         return bool(_MISSING.search(self._minio.client(server).run("ls", self.path).stderr))
 
     def _cat(self, client: Client, pending: list[int], timeout: float) -> tuple[list[Record], str]:
-        """Gives up after a few errors, because each takes the client several retries."""
+        """Reads the ``pending`` objects in batches, and removes them from that list. A missing object is not an
+        error.
+
+        Gives up after a few errors, because each takes the client several retries.
+        """
         records = list[Record]()
         errors = list[str]()
         while pending and len(errors) < _MAX_ERRORS:
@@ -138,7 +148,8 @@ def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
             if needs_all_servers and minio.layout.unhealthy:
                 return f"{minio}: {minio.layout.unhealthy[0]}"
             done = minio.client(minio.contact).run("rb", "--force", f"{ALIAS}/{details['bucket']}")
-            problems += [done.stderr] if done.code and not _MISSING.search(done.stderr) else []
+            if done.code and not _MISSING.search(done.stderr):
+                problems.append(done.stderr)
         return "; ".join(problems)
 
     wait = partial(

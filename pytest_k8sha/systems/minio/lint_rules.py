@@ -28,6 +28,8 @@ REMOVED_IMAGE = Rule(
 )
 _DOCKER_HUB = re.compile(r"(?:(?:index\.|registry-1\.)?docker\.io/)?(minio/(?:minio|mc))(?:[:@]|$)")
 
+# Matches "http://minio-{0...3}.minio.storage.svc:9000/data". Captures the first number, the dots, the last number, a
+# single number in place of a range, the Service, the namespace and the path of the drive.
 _SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.([\w-]+)\.svc)?[^/\s]*(/[^\s{{$\"']*)"
 
 
@@ -107,6 +109,7 @@ def _may_name_servers(container: Container, line: str) -> bool:
 
 
 def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]:
+    """Reports a probe that waits for a quorum, while the other servers wait for this pod to be ready."""
     pod = container.pod
     service = pod.scope.by_name("", "Service", pod.namespace).get(service_name)
     for probe in ("startupProbe", "readinessProbe"):

@@ -38,8 +38,12 @@ class MongoSession:
     def run(
         self, command: Document, database: str = "admin", *, tolerate: int | None = None
     ) -> Document:
-        """Returns the reply of a command that succeeded, or failed with the code ``tolerate``. Raises as `Session`."""
+        """Returns the reply of a command that succeeded, or failed with the code ``tolerate``.
+
+        Raises `SqlRefused` if the command certainly had no effect, and `Inconclusive` if it may have had one.
+        """
         reply = self._open().run(database, command)
+        # A failed write still has ok: 1, with its error under writeErrors.
         error = next(iter(reply.get("writeErrors") or []), None) if reply.get("ok") else reply
         concern = reply.get("writeConcernError")
         if concern:
@@ -86,6 +90,7 @@ class MongoSession:
 
     def status(self) -> Status:
         hello = self.run({"isMaster": 1})
+        # A mongos identifies itself as "isdbgrid".
         if hello.get("arbiterOnly") or hello.get("msg") == "isdbgrid":
             return Status(primary=False, holds_data=False)
         return Status(
@@ -122,6 +127,7 @@ class MongoSession:
         )
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
+        """Inserts one document. Returns the election term of the write, or "" outside a replica set."""
         reply = self.run(
             {"insert": table, "documents": [{"_id": seq, "payload": payload.hex()}]}, self._database
         )

@@ -90,7 +90,8 @@ class MysqlDatabase(RestorableDatabase):
 
 def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> dict[str, Table]:
     """Returns the digest of each table of ``database``, or of all databases, by SCHEMA.TABLE."""
-    is_mariadb = "mariadb" in sql("SELECT @@version")[1][0].lower()
+    version = sql("SELECT @@version")[1][0]  # the first row has the names of the columns
+    is_mariadb = "mariadb" in version.lower()
     sql("SET time_zone = '+00:00', sql_mode = '', group_concat_max_len = 4194304")
     if sql("SHOW VARIABLES LIKE 'information_schema_stats_expiry'"):
         sql("SET information_schema_stats_expiry = 0")  # otherwise UPDATE_TIME may be a day old
@@ -104,6 +105,7 @@ def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> 
     # The times are read last, so that they cover every write that a digest has seen.
     for row in sql.rows(_TABLES):
         if _key(row) in tables and row["created"] != "NULL":
+            # The server reports whole seconds, so round up.
             created = float(row["created"]) + 1
             modified = None
             if row["updated"] != "NULL":
@@ -116,17 +118,20 @@ def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> 
 def _digest(
     sql: MysqlClient, key: tuple[str, str], columns: list[tuple[str, str]], like: Table | None
 ) -> Table:
+    """Returns the digest of one table. It samples the rows whose hash ends in ``width`` zeros, as ``like`` did."""
+
     def query(statement: str) -> dict[str, str]:
-        """The client would interpret line breaks and backslashes in names."""
+        """Sends a statement in hexadecimal, because the client would interpret line breaks and backslashes in it."""
         text = f"CONVERT(X'{statement.encode().hex()}' USING utf8mb4)"
         return sql.rows(f"SET @k8sha = {text}; PREPARE k8sha FROM @k8sha; EXECUTE k8sha")[0]
 
     table = ".".join(map(_quoted, key))
-    width = (
-        like.width
-        if like
-        else sample_width(int(query(f"SELECT COUNT(*) AS total FROM {table}")["total"]))  # noqa: S608
-    )
+    if like:
+        width = like.width
+    else:
+        count = query(f"SELECT COUNT(*) AS total FROM {table}")["total"]  # noqa: S608
+        width = sample_width(int(count))
+
     values = ", ".join(
         f"IFNULL(SHA2(CAST({_quoted(name)} AS BINARY), 256), '')" for name, _ in columns
     )

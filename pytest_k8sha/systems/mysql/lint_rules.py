@@ -24,6 +24,7 @@ OLD_XTRABACKUP = re.compile(r"google.samples/xtrabackup:1\.0|percona/percona-xtr
 
 
 def _mysql_lacks(container: Container) -> dict[str, str]:
+    """Returns the commands that the image lacks, with their replacements. Those on Oracle Linux have no hostname."""
     is_oracle = container.version >= (8, 0, 30) or (5, 7, 39) <= container.version < (8,)
     if is_oracle and not re.search("debian|bookworm", container.tag):
         return {"hostname": "$HOSTNAME"}
@@ -31,6 +32,7 @@ def _mysql_lacks(container: Container) -> dict[str, str]:
 
 
 def _data_directory(server: Container) -> str | None:
+    """Returns the server's data directory, or None if the manifests do not show it for certain."""
     has_unseen_options = any(mount.path.startswith("/etc/my") for mount in server.unseen_mounts)
     if has_unseen_options or server.pod.text.count("datadir") > 1:
         return None
@@ -46,6 +48,8 @@ def _data_directory(server: Container) -> str | None:
 
 
 def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
+    """Yields the code, message and remedy for each option that a dump command should have."""
+    # Remove the options that turn something off, so that --skip-routines does not count as --routines.
     line = re.sub(r"(?i)--skip-\S+|--\S+=(0|off|false)\b", "", " ".join(argv).replace("_", "-"))
     if re.search(r"--defaults-|--no-data| -d\b", line):
         return

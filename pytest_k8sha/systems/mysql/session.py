@@ -93,9 +93,10 @@ class MysqlSession:
 
     def create(self, table: str) -> None:
         state = self._primary_state()
-        for log in self._rows(
+        show_log = (
             "SHOW BINARY LOG STATUS" if _is_at_least(state, 8, 2, 0) else "SHOW MASTER STATUS"
-        ):
+        )
+        for log in self._rows(show_log):
             if log["binlog_do_db"]:
                 raise Inconclusive(
                     f"{self._sql} would not replicate test writes: binlog_do_db={log['binlog_do_db']}"
@@ -111,6 +112,8 @@ class MysqlSession:
         self._sql(f"DROP DATABASE IF EXISTS `{table}`")
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
+        """Inserts one row. Raises `SqlRefused` on a server that is not a primary, even if the user could write
+        there."""
         state = self._state()
         value = f"X'{payload.hex()}'"
         # A replica would evaluate the condition again if the statement itself were logged.

@@ -45,12 +45,15 @@ def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
 
 
 def _work(work: Object, _: Scope) -> Iterator[Problem]:
-    """Available means only that the objects exist. Those of a complete work, such as a Job, may be deleted."""
-    yield from (
-        unmet(work, "Applied")
-        if _is_true(work, "Complete")
-        else unmet(work, "Applied", "Available")
-    )
+    """Yields the problems in the status of a ManifestWork.
+
+    Available means only that the objects exist. Those of a complete work, such as a Job, may be deleted.
+    """
+    if _is_true(work, "Complete"):
+        yield from unmet(work, "Applied")
+    else:
+        yield from unmet(work, "Applied", "Available")
+
     for manifest in value_at(work, "status.resourceStatus.manifests") or []:
         # The work itself is degraded only if all of them are.
         if _is_true({"status": manifest}, "Degraded"):
@@ -63,16 +66,22 @@ def _work(work: Object, _: Scope) -> Iterator[Problem]:
 
 
 def _work_set(work_set: Object, scope: Scope) -> Iterator[Problem]:
-    """ManifestworkApplied ignores the clusters that have no work yet, and is False once a complete Job is deleted."""
+    """Yields the problems in the status of a ManifestWorkReplicaSet, and a rollout that has not reached all
+    clusters.
+
+    ManifestworkApplied ignores the clusters that have no work yet, and is False once a complete Job is deleted.
+    """
     namespace = work_set["metadata"]["namespace"]
     label = (f"{WORK}/manifestworkreplicaset", f"{namespace}.{name_of(work_set)}")
     works = [
         work for work in scope.objects(WORK, "ManifestWork") if label in labels_of(work).items()
     ]
     is_complete = works and all(_is_true(work, "Complete") for work in works)
-    yield from unmet(
-        work_set, "PlacementVerified", *([] if is_complete else ["ManifestworkApplied"])
-    )
+    if is_complete:
+        yield from unmet(work_set, "PlacementVerified")
+    else:
+        yield from unmet(work_set, "PlacementVerified", "ManifestworkApplied")
+
     placements = scope.by_name(CLUSTER, "Placement", namespace)
     for entry in value_at(work_set, "status.placementSummary") or []:
         selected = value_at(placements.get(entry["name"]), "status.numberOfSelectedClusters") or 0

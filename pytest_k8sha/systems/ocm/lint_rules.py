@@ -25,6 +25,7 @@ _IDENTITY = ("apiVersion", "kind", "metadata.namespace", "metadata.name")
 
 @lint_rule(NOT_PLACED, NO_FAILOVER, REJECTED, kinds=[(CLUSTER, "Placement")])
 def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
+    """Reports cluster sets that are not bound, and tolerations that are invalid or keep a lost cluster selected."""
     spec = obj.get("spec") or {}
     at = FieldPath(obj, ("spec",))
     bound = scope.by_name(CLUSTER, "ManagedClusterSetBinding", obj["metadata"]["namespace"])
@@ -37,17 +38,20 @@ def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
         key = toleration.get("key")
         value = toleration.get("value")
         exists = toleration.get("operator") == "Exists"
-        matches = (
+        tolerates_loss = (
             (not key or key in LOST)
             and not value
             and toleration.get("effect") in {None, "", "NoSelect"}
         )
-        if value if exists else not key:
+        is_invalid = bool(value) if exists else not key
+        if is_invalid:
             message = "it selects no cluster: a toleration needs a key with Equal, and must have no value with Exists"
             remedy = "remove the value" if exists else "add a key"
             yield REJECTED.failed("invalid-toleration", at / "tolerations" / index, message, remedy)
         elif (
-            matches and spec.get("numberOfClusters") and toleration.get("tolerationSeconds") is None
+            tolerates_loss
+            and spec.get("numberOfClusters")
+            and toleration.get("tolerationSeconds") is None
         ):
             message = "it tolerates a lost cluster without a time limit, so no other cluster is selected in its place"
             remedy = "set tolerationSeconds"
@@ -58,6 +62,7 @@ def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(REJECTED, kinds=[(CLUSTER, "ManagedClusterSetBinding")])
 def binding(obj: Object, _: Scope) -> Iterator[Finding]:
+    """Reports a ManagedClusterSetBinding that is not named after its set."""
     cluster_set = value_at(obj, "spec.clusterSet")
     if cluster_set and cluster_set != name_of(obj):
         message = "the webhook rejects it: its name differs from spec.clusterSet"

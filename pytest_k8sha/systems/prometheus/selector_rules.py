@@ -25,14 +25,20 @@ _PATTERN = re.compile(
     r"^(?!(?:in|out)bound\|)[\w.(-]+(?:\|[\w.()-]+)+$|^\^.+\$$|^\d\.\.$|\[\w-\w\]|\\d|^[\w-]+-\*$"
 )
 """Alternatives, anchors and wildcards. Istio's names for Envoy's clusters have a ``|`` too."""
+# Labels whose values may rightly look like a pattern.
 _FREE_TEXT = re.compile(r"pattern|regex|match|query|path|route|handler|ur[il]|key|index|user|_id$")
 
 
 def series_of(selector: VectorSelector, recorded: Collection[str]) -> Series:
-    """``recorded`` are the names of the recording rules, whose series can have any labels."""
+    """Returns the labels and values that a selector's series have, from its matchers and from the metric's
+    exporter.
+
+    ``recorded`` are the names of the recording rules, whose series can have any labels.
+    """
     name = promql.metric_name(selector)
     matchers = promql.matchers(selector)
     matchers = [matcher for matcher in matchers if matcher[0] != "__name__"]
+    # A matcher that rejects the empty value proves that its label is present.
     fixed = {
         label: ""
         for label, operator, value in matchers
@@ -124,6 +130,7 @@ def _pattern_mistake(matcher: tuple[str, str, str], at: FieldPath) -> Finding | 
             "pattern-in-equality", at, message, remedy, None if is_certain else "warning"
         )
 
+    # Matches a glob such as "web-*".
     if operator in {"=~", "!~"} and re.search(r"\w[-_]\*(?:$|\|)", value):
         regex = re.sub(r"(?<=[-_])\*", ".*", _shown(value))
         message = f"{_text(matcher)} is a regular expression, in which * repeats only the character before it"

@@ -22,6 +22,7 @@ _USUAL_FOLDERS = ("/etc/valkey", "/etc/redis", "/usr/local/etc/valkey", "/usr/lo
 
 _SCRIPT = LOGIN + """printf '%s\\nk8sha-ready\\n' "$info"; exec "$@" --csv"""
 
+# One value of a CSV reply: a string in quotes, or a bare one such as a number.
 _VALUE = re.compile(r'"((?:[^"\\]|\\.)*)"|([^,]+)')
 _TEXT_REPLIES = ("INFO", "CLUSTER NODES")
 """The client prints these replies as they are."""
@@ -52,6 +53,7 @@ class Client(ClientSession):
         self.is_remote = bool(server.login.host)
 
     def _open_session(self) -> ExecSession:
+        """Reads the pod before each connection, since its container shows where the password is."""
         if self._session is None and self._reconnect_at.passed:
             server = self._server
             with suppress(K8shaError):  # opening the session reports the same problem
@@ -118,6 +120,7 @@ def password_sources(container: Object) -> tuple[str, str]:
 def parse_reply(command: str, lines: list[str]) -> list[tuple[Any, ...]]:
     """Parses what the client printed with ``--csv``. A command that the server answers with an error has no effect."""
     if lines and command.startswith(_TEXT_REPLIES):
+        # An error starts with its code, such as "NOAUTH" or "ERR".
         if re.match("[A-Z]{3,}[ ,]", lines[0]):
             raise SqlRefused(lines[0])
         return [(line,) for line in lines if line]

@@ -22,7 +22,10 @@ def monitor_problems(
 ) -> Iterator[Problem]:
     """Yields a problem if the ready ``monitors`` lose their quorum with one node, or with one zone if the OSDs span
     enough zones or the cluster is stretched."""
-    quorum = max(len(monitors), int(value_at(ceph, "spec.mon.count") or DAEMONS["mon"][1])) // 2 + 1
+    _, default_count = DAEMONS["mon"]
+    configured = int(value_at(ceph, "spec.mon.count") or default_count)
+    quorum = max(len(monitors), configured) // 2 + 1
+
     zone_of = {name_of(node): labels_of(node).get(ZONE) for node in nodes}
     hosts = [pod["spec"]["nodeName"] for pod in monitors]
     domains = {"node": Counter(hosts)}

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 WAITS = frozenset({"restore-wait", "restic-wait"})
 """The init containers that make a pod wait until Velero has restored its volumes."""
 INIT = "init.hook.restore.velero.io/container-name"
+"""The annotation that names the init container of a restore hook."""
 _UNNAMED = "velero-restore-init-"
+"""The start of that container's name if the pod gives none."""
 OWN = frozenset({"Backup", "Restore", "BackupRepository", "ResticRepository"})
 """Velero's own kinds, which it never restores (``nonRestorableResources`` in its ``restore_controller.go``)."""
 
@@ -88,21 +90,23 @@ def comparable(obj: Mapping[str, Any]) -> Object:
     spec = obj.get("spec") or {}
     if normalize.built_in(obj) != "PersistentVolumeClaim" or not spec:
         return without_velero_containers(obj)
-    omitted = {"dataSource", "dataSourceRef"} | (
-        set() if spec.get("storageClassName") == "" else {"selector"}
-    )
+    omitted = {"dataSource", "dataSourceRef"}
+    if spec.get("storageClassName") != "":
+        omitted.add("selector")
     return {**obj, "spec": {key: value for key, value in spec.items() if key not in omitted}}
 
 
 def without_velero_containers(obj: Mapping[str, Any]) -> Object:
     """Returns the object without the containers that Velero adds to a restored pod."""
     stripped = dict(obj)
-    first = normalize.built_in(obj) == "Pod" and (obj.get("spec") or {}).get("initContainers")
-    if first:
+    init_containers = normalize.built_in(obj) == "Pod" and (obj.get("spec") or {}).get(
+        "initContainers"
+    )
+    if init_containers:
         names = {*WAITS, annotations_of(obj).get(INIT)}
         kept = [
             each
-            for each in first
+            for each in init_containers
             if each["name"] not in names and not each["name"].startswith(_UNNAMED)
         ]
         stripped["spec"] = {**obj["spec"], "initContainers": kept}
