@@ -21,6 +21,7 @@ from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import third_party
 from tests.kind import database_trials
+from tests.kind.program_images import debian
 
 OPSTREE = """
 FROM debian
@@ -104,11 +105,7 @@ def assembled(name: str, dockerfile: str, folder: Path) -> str:
         f"localhost/k8sha/{name}:{sha256(repr([dockerfile, contents]).encode()).hexdigest()[:12]}"
     )
     if not engine.has_image(image):
-        base = (
-            "rig/bookworm:latest"
-            if engine.has_image("rig/bookworm:latest")
-            else "debian:bookworm-slim"
-        )
+        base = debian(engine)
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(dockerfile.replace("FROM debian", f"FROM {base}"))
             file.flush()

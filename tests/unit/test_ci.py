@@ -145,7 +145,7 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
     ]
     noticed += [
         "tests/integration/command/test_production.py",
-        "tests/integration/command/test_guard_audit.py",
+        "tests/integration/helpers/audit_log.py",
     ]
     unnoticed = [
         "README.md",

@@ -16,13 +16,12 @@ import yaml
 
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.guard import Guard
-from pytest_k8sha.core.settings import DEFAULT_KUBERNETES, Settings
 from tests.integration.helpers import login_server
+from tests.integration.helpers.kubectl_program import kubectl  # noqa: F401
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -42,17 +41,6 @@ INSIDE = f"""mount -t tmpfs none /var/run && mkdir -p {CREDENTIALS} && cp "$0"/*
 
 
 @pytest.fixture(scope="module")
-def kubectl() -> Path:
-    settings = Settings.from_environment()
-    program = Finder(settings, DEFAULT_KUBERNETES).look("kubectl")
-    if program is None:
-        pytest.skip(
-            "there is no kubectl to compare with: `ci/tools` gets it, or says why it cannot"
-        )
-    return program.path
-
-
-@pytest.fixture(scope="module")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[login_server.Servers]:
     with login_server.running(tmp_path_factory.mktemp("servers")) as running:
         yield running
@@ -61,7 +49,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[login_server.S
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["case"].replace(" ", "-"))
 def test_both_ask_as_the_same(
     case: dict[str, Any],
-    kubectl: Path,
+    kubectl: Path,  # noqa: F811
     servers: login_server.Servers,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -183,7 +171,7 @@ def prepare(case: Mapping[str, Any], folder: Path, words: Mapping[str, str]) -> 
     return env | {name: spelled(value) for name, value in case.get("env", {}).items()}
 
 
-def by_kubectl(case: Mapping[str, Any], kubectl: Path, env: Mapping[str, str]) -> str:
+def by_kubectl(case: Mapping[str, Any], kubectl: Path, env: Mapping[str, str]) -> str:  # noqa: F811
     """Its complaint; empty when it was answered."""
     names = [f"n{number}" for number in range(case.get("requests", 1))]
     arguments = ["get", "--raw", "/version"] if len(names) == 1 else ["get", "configmap", *names]

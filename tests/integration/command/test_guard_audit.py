@@ -6,20 +6,18 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.core.errors import ImpactRefused
 from pytest_k8sha.core.model import Impact, Run, nonce
-from pytest_k8sha.core.safety.guard import REVIEWS
 from pytest_k8sha.core.safety.hash_chain import read
 from pytest_k8sha.core.wait import eventually
+from tests.integration.helpers.audit_log import READS, is_dry, is_review
 from tests.integration.helpers.commands import Home, everything
 
 ORDER = "audited=local,nodes=2,audit=request"
-READS = {"get", "list", "watch"}
 AGENT = "pytest-k8sha/"
 
 
@@ -68,21 +66,6 @@ def cluster_at(home: Audited, ceiling: Impact) -> Cluster:
     return Cluster(
         cluster.state, cluster.provider, run=run, private=home.base / "private", ceiling=ceiling
     )
-
-
-def is_review(line: dict[str, Any]) -> bool:
-    target = line.get("objectRef", {})
-    return (
-        line["verb"] == "create" and (target.get("apiGroup", ""), target.get("resource")) in REVIEWS
-    )
-
-
-def is_dry(line: dict[str, Any]) -> bool:
-    """Whether the server took it for a rehearsal: by the query, and for a DELETE with a body by that."""
-    asked = parse_qs(urlsplit(line["requestURI"]).query).get("dryRun") == ["All"]
-    if line["verb"] in {"delete", "deletecollection"} and line.get("requestObject"):
-        return bool(line["requestObject"].get("dryRun") == ["All"])
-    return asked
 
 
 def test_a_run_at_observe_only_reads(home: Audited) -> None:

@@ -20,11 +20,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster import propagation
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
-from pytest_k8sha.rules import mutants
-from pytest_k8sha.suites.failover import federation_trials
 from pytest_k8sha.suites.failover import propagation as propagation_checks
-from pytest_k8sha.suites.failover.federation_trials import lose_member
-from pytest_k8sha.systems import karmada as system
 from pytest_k8sha.systems.karmada import checks as state
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.federation_engines import Karmada as KarmadaEngine
@@ -37,14 +33,11 @@ from tests.integration.helpers.federation_rig import (
     judged,
     webhook_that_needs_the_hub,
 )
+from tests.integration.helpers.karmada_cases import CHECKS, MUTANTS
 from tests.third_party import data, program
 
 pytestmark = pytest.mark.proof
 
-MUTANTS = {
-    mutant.name: mutant
-    for mutant in mutants.load([system.SYSTEM.fixtures / "mutants" / "trials"]).values()
-}
 PLAN = {"engine": "karmada", "rto": "90s", "propagation": {"within": "90s", "steady": "2s"}}
 IMPATIENT = {"propagation": {"within": "30s", "steady": "1s"}}
 
@@ -71,21 +64,6 @@ def karmada(defaults: Karmada) -> Karmada:
     defaults.start_webhook(*flags_of("webhook"))
     defaults.fleet.hub.apply([json.loads(REMEDY.partition("apply on the hub: ")[2])])
     return defaults
-
-
-CHECKS = {
-    "FLT-FED-001": federation_trials.check_placement,
-    "FLT-FED-002": federation_trials.check_weights,
-    "FLT-FED-003": lambda engine, judge: federation_trials.check_member_loss(
-        lose_member(engine), judge
-    ),
-    "FLT-FED-004": lambda engine, judge: federation_trials.check_member_return(
-        lose_member(engine), judge
-    ),
-    "FLT-FED-005": federation_trials.check_drift,
-    "FLT-FED-006": federation_trials.check_hub_loss,
-    "FLT-FED-007": federation_trials.check_discovery,
-}
 
 
 def engine_of(fleet: Fleet, plan: dict[str, Any]) -> KarmadaEngine:

@@ -24,8 +24,6 @@ from pytest_k8sha.systems import argo_cd, flux
 from pytest_k8sha.systems.argo_cd import checks as argo_cd_checks
 from pytest_k8sha.systems.flux import checks as flux_checks
 from tests import detection
-from tests.integration.failover import test_karmada
-from tests.integration.failover.test_karmada import CHECKS
 from tests.integration.gitops.helpers.rig import (
     ARGO,
     SOURCE,
@@ -44,6 +42,8 @@ from tests.integration.helpers.federation_rig import (
     obj,
     webhook_that_needs_the_hub,
 )
+from tests.integration.helpers.karmada_cases import CHECKS
+from tests.integration.helpers.karmada_cases import MUTANTS as KARMADA_MUTANTS
 
 MANUAL = (ROOT / "docs" / "multi-cluster.md").read_text()
 (FOLDER,) = re.findall(r"```yaml\n(# k8sha-trial/objects.yaml.*?)```", MANUAL, re.DOTALL)
@@ -119,7 +119,7 @@ class Trials:
 
     def test_a_member_that_needs_the_hub_is_detected(self, tool: Tool) -> None:
         with webhook_that_needs_the_hub(tool.fleet):
-            assert_detected(tool, test_karmada.MUTANTS["karmada-webhook-needs-hub"])
+            assert_detected(tool, KARMADA_MUTANTS["karmada-webhook-needs-hub"])
 
 
 class TestArgoCD(Trials):

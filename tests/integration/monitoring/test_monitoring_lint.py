@@ -11,8 +11,8 @@ import yaml
 
 from pytest_k8sha.core import processes
 from tests.integration.helpers.monitoring_rig import program
-from tests.unit.systems.prometheus import rule_cases, test_configuration
-from tests.unit.systems.thanos.test_flags import DOES_NOT_START
+from tests.unit.systems.prometheus import configuration_cases, rule_cases
+from tests.unit.systems.thanos.flag_cases import DOES_NOT_START
 
 SERIES = {
     'up{job="east-1",instance="a"}': "0x10",
@@ -78,15 +78,15 @@ def test_promtool_rejects_exactly_the_configurations_that_the_linter_calls_inval
     promtool: Path, tmp_path: Path
 ) -> None:
     def is_valid(old: str, new: str) -> bool:
-        text = test_configuration.CONFIGURATION.replace(old, new)
+        text = configuration_cases.CONFIGURATION.replace(old, new)
         # Debian's build lacks this discovery.
         text = re.sub(r" *kubernetes_sd_configs.*\n", "", text)
         return accepts(
             promtool, tmp_path / "prometheus.yml", text, "check", "config", "--syntax-only"
         )
 
-    assert [new for old, new, _ in test_configuration.REJECTED if is_valid(old, new)] == []
-    assert [new for old, new, _ in test_configuration.ACCEPTED if not is_valid(old, new)] == []
+    assert [new for old, new, _ in configuration_cases.REJECTED if is_valid(old, new)] == []
+    assert [new for old, new, _ in configuration_cases.ACCEPTED if not is_valid(old, new)] == []
 
 
 REASONS = {

@@ -12,7 +12,7 @@ from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.rules.lint import files, fixes
 from pytest_k8sha.rules.lint.linter import lint
 from tests.integration.setups.helpers.lab import Lab
-from tests.unit.rules.lint.test_fixes import LABELS, QUOTA, as_yaml, budget, deployment, obj
+from tests.unit.rules.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 ZONE = "topology.kubernetes.io/zone"
 SPREAD = {

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import openreports
-from tests.unit.rules.lint.test_rendering import SERVICE, WEB
+from tests.unit.rules.lint.web_manifests import SERVICE, WEB
 
 if TYPE_CHECKING:
     from tests.integration.setups.helpers.lab import Lab

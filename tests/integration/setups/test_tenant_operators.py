@@ -23,8 +23,8 @@ from pytest_k8sha.suites.tenancy import admission_policies, exemptions, shared_q
 from pytest_k8sha.systems import capsule, hnc, rancher
 from tests import detection
 from tests.integration.helpers.statuses import kept
-from tests.unit.rules.lint.test_tenants import GOOD as LINTED
-from tests.unit.rules.lint.test_tenants import MISTAKES
+from tests.unit.rules.lint.tenant_cases import GOOD as LINTED
+from tests.unit.rules.lint.tenant_cases import MISTAKES
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster

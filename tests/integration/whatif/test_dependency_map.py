@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import LABEL_RUN, Impact
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.workloads.model import ZONE
 from tests.integration.helpers.commands import Home
-from tests.integration.whatif.test_command import PROD, Source
+from tests.integration.helpers.whatif_source import PROD, Source
 from tests.unit.dependency_sample import config_map, deployment, ingress, service
 
 if TYPE_CHECKING:

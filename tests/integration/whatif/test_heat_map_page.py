@@ -14,7 +14,7 @@ from tests.integration.helpers.browser import (
     on_first_screen,
     sideways_overflow,
 )
-from tests.unit.reports.test_whatif_answer import company, large
+from tests.unit.reports.whatif_samples import company, large
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -32,8 +32,8 @@ from pytest_k8sha.rules.workloads.restarts import pod_security
 from pytest_k8sha.rules.workloads.restarts.admission import ENFORCE
 from pytest_k8sha.suites.availability import restarts
 from tests import detection, image_registry
-from tests.integration.clusters.test_kubectl import kubectl  # noqa: F401
 from tests.integration.helpers.commands import Home
+from tests.integration.helpers.kubectl_program import kubectl  # noqa: F401
 from tests.integration.helpers.local_clusters import make, provider_in
 
 Json = dict[str, Any]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 import signal
@@ -14,7 +13,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.providers.local.commands import (
@@ -25,7 +23,6 @@ from pytest_k8sha.clusters.providers.local.commands import (
 )
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
-from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.providers.twin import (
     comparison,
     control_plane,
@@ -35,16 +32,14 @@ from pytest_k8sha.clusters.providers.twin import (
 )
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
-from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.whatif import scenarios, sweep
 from pytest_k8sha.whatif.bare_copy import UsedCopy
 from tests.integration.helpers.commands import COMMAND_TIMEOUT, Home
+from tests.integration.helpers.copies import SPEC, leaks, opened, wait
 
-wait = partial(eventually, timeout=180)
-CANARIES = (b"CANARY", base64.b64encode(b"CANARY"))
-SPEC = {"containers": [{"name": "app", "image": "app:1"}]}
 USER_TEST = """
 from pytest_k8sha.faults.chaos.engines.registry import engine_for
 from pytest_k8sha.faults.chaos.experiment import Experiment
@@ -72,11 +67,6 @@ def test_waits(cluster):
     pathlib.Path("started").touch()
     time.sleep(600)
 """
-
-
-def opened(state):
-    run, private = Run("r-twin", "test", 2**31), Path(state.place) / "config"
-    return Cluster(state, Registry().get(state.provider), run=run, private=private)
 
 
 def placement(cluster):
@@ -238,11 +228,6 @@ def test_the_source_gets_only_reads(source):
         if e.get("impersonatedUser", {}).get("username") == "reader"
     ]
     assert {event["verb"] for event in events} == {"get", "list"}
-
-
-def leaks(folder):
-    files = (path for path in Path(folder).rglob("*") if path.is_file() and path.suffix != ".tmp")
-    return [path for path in files if any(canary in path.read_bytes() for canary in CANARIES)]
 
 
 @pytest.mark.usefixtures("twin")

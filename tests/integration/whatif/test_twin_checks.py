@@ -19,8 +19,8 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.models.registry import Models
-from tests.integration.command.test_production import LEAK, SKIP, Production
 from tests.integration.helpers.local_clusters import make, provider_in
+from tests.integration.helpers.production import LEAK, SKIP, Production
 
 Results = dict[str, dict[str, Any]]
 TENANTS = ("acme", "globex")

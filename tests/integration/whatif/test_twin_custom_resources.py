@@ -17,7 +17,7 @@ from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from tests import third_party
 from tests.integration.helpers.commands import Home
-from tests.integration.whatif.test_twin import SPEC, leaks, opened, wait
+from tests.integration.helpers.copies import SPEC, leaks, opened, wait
 
 OBJECTS = list(
     yaml.safe_load_all(

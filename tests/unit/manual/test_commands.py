@@ -25,7 +25,7 @@ from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.catalogue import Catalogue
 from tests.unit import problem_sample
 from tests.unit.manual.examples import BLOCKS, FENCE, PAGES, ROOT, Block, blocks, commands
-from tests.unit.rules.lint.test_rendering import SERVICE, WEB
+from tests.unit.rules.lint.web_manifests import SERVICE, WEB
 
 SCRIPTS = [block for block in BLOCKS if block.script]
 OFFLINE = re.compile(

@@ -22,7 +22,7 @@ from pytest_k8sha.reports.teams import select
 from pytest_k8sha.reports.terminal import Overview
 from pytest_k8sha.reports.whatif.answer import answers
 from tests.unit.reports.test_model import record_of
-from tests.unit.reports.test_whatif_answer import checked, loss, stuck
+from tests.unit.reports.whatif_samples import checked, loss, stuck
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import RecordFile

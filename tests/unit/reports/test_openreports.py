@@ -14,7 +14,7 @@ from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
 from tests.unit.cli.test_problem_commands import failure, finding
 from tests.unit.reports.test_model import record_of, result
-from tests.unit.rules.lint.test_rendering import WEB
+from tests.unit.rules.lint.web_manifests import WEB
 
 
 def outcomes(listed: dict[str, Any], policy: str) -> list[tuple[str, str]]:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import io
 import json
 import tracemalloc
 from itertools import combinations
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import psutil
@@ -19,17 +17,8 @@ from pytest_k8sha import reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.safety import hash_chain, record_line
+from tests.unit.core.safety.sample_record import ANCHOR, LINES, RECORD, problems
 from tests.unit.drill_sample import write_drill
-
-RECORD = Path(__file__).parents[2] / "data" / "lost-quorum" / "record.jsonl"
-"""Of a drill on a real local cluster."""
-LINES = RECORD.read_bytes().splitlines(keepends=True)
-ANCHOR = (json.loads(LINES[-1])["hash"], len(LINES))
-
-
-def problems(lines: list[bytes], *anchor: Any) -> list[str]:
-    in_memory: Any = SimpleNamespace(open=lambda _: io.BytesIO(b"".join(lines)))
-    return [str(problem) for problem in hash_chain.verify(in_memory, *anchor).problems]
 
 
 def test_removed_doubled_swapped_and_foreign_lines_are_named(tmp_path: Path) -> None:

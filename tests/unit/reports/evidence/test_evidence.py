@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import shlex
 import tarfile
 from base64 import b64decode
 from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
@@ -19,23 +17,17 @@ from cryptography.hazmat.primitives.serialization import (
     PublicFormat,
 )
 
-from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.reports.evidence import archive, oscal
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
 from tests.unit import drill_sample
 from tests.unit.drill_sample import write_drill
+from tests.unit.reports.evidence.command import k8sha
 
 PACK = "evidence pack drill --key signer.key --no-pdf -o pack.tar.gz"
 VERIFY = "verify pack.tar.gz --key signer.pub"
 DRILL, ARCHIVE = Path("drill"), Path("pack.tar.gz")
-
-
-def k8sha(command: str, code: int = 0) -> str:
-    outcome = CliRunner().invoke(app, shlex.split(command))
-    assert outcome.exit_code == code, outcome.output
-    return outcome.output
 
 
 @pytest.fixture(autouse=True)

@@ -14,8 +14,8 @@ from pytest_k8sha.faults.chaos.lint.fix import fix_file
 from pytest_k8sha.rules.lint import files, fixes
 from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.rules.lint.objects import read
+from tests.unit.rules.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
-LABELS = {"matchLabels": {"app": "web"}}
 SPREAD = {
     "labelSelector": LABELS,
     "topologyKey": "zone",
@@ -40,40 +40,8 @@ HOST_PORT = {
 VOLUME = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 
 
-def obj(version: str, kind: str, name: str = "web", **fields: Any) -> dict[str, Any]:
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def deployment(pod: dict[str, Any], replicas: Any = 3, **rolling: Any) -> dict[str, Any]:
-    container = {"name": "web", "image": "web:1", "ports": [{"containerPort": 80}]}
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container], **pod}}
-    spec = {
-        "replicas": replicas,
-        "selector": LABELS,
-        "strategy": {"rollingUpdate": rolling},
-        "template": template,
-    }
-    return obj("apps/v1", "Deployment", spec=spec)
-
-
-def budget(**bound: Any) -> dict[str, Any]:
-    return obj(
-        "policy/v1",
-        "PodDisruptionBudget",
-        spec={"selector": LABELS, **(bound or {"maxUnavailable": 1})},
-    )
-
-
 def claim(mode: str) -> dict[str, Any]:
     return obj("v1", "PersistentVolumeClaim", "data", spec={"accessModes": [mode]})
-
-
-QUOTA = obj("v1", "ResourceQuota", spec={"hard": {"pods": 3}})
-
-
-def as_yaml(*objects: dict[str, Any]) -> str:
-    """Without the anchors that PyYAML writes for a repeated value."""
-    return yaml.safe_dump_all(json.loads(json.dumps(objects)))
 
 
 def fixed(tmp_path: Path, content: str | bytes) -> bytes:

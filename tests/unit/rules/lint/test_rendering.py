@@ -17,23 +17,9 @@ from pytest_k8sha.rules.lint.linter import Result, lint
 from pytest_k8sha.rules.lint.skipped import NEEDS_VALUE
 from tests.third_party import program
 from tests.unit.rules.lint.test_files import run, written
+from tests.unit.rules.lint.web_manifests import SERVICE, WEB
 
-WEB = """apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: web
-spec:
-  replicas: 1
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec:
-      containers:
-      - name: web
-        image: web:1.0
-"""
 PATCH = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\nspec:\n  replicas: %s\n"
-SERVICE = "apiVersion: v1\nkind: Service\nmetadata: {name: %s}\nspec: {selector: {app: %s}, ports: [{port: 80}]}\n"
 CHART = "apiVersion: v2\nname: web\nversion: 1.0.0\n"
 TEMPLATE = "# The shop.\n" + WEB.replace("replicas: 1", "replicas: {{ .Values.replicas }}")
 SOURCE = {"kind": "GitRepository", "name": "flux-system"}

@@ -11,18 +11,7 @@ from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
 from pytest_k8sha.systems.thanos import checks
 from tests.unit.systems.prometheus.linting import codes, custom
-
-BUCKET = "--objstore.config-file=bucket.yml"
-DOES_NOT_START = [
-    ("query --store=127.0.0.1:1", "error removed-flag"),
-    ("query --endpoint-strict=dns+localhost:1", "error strict-with-discovery"),
-    ("store", "error missing-flag"),
-    ("receive", "error missing-flag"),
-    ("receive --label=replica=a", "error label-not-quoted"),
-    ("rule --alertmanagers.url=http://127.0.0.1:1", "error missing-flag"),
-    (f"compact --wait {BUCKET} --retention.resolution-raw=1d", "error retention-too-short"),
-]
-"""An integration test shows that the real program exits with each of these command lines."""
+from tests.unit.systems.thanos.flag_cases import BUCKET, DOES_NOT_START
 
 
 def workload(
