@@ -4,6 +4,7 @@ NAMES = {
     "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
     "core.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
+    "core.yaml_io": {"dumped": "dump_round_trip"},
     "core.yaml_io.tree": {
         "MAX_DEPTH": "core.limits:DEPTH",
         "MAX_NODES": "core.limits:ALIASED_VALUES",

@@ -95,7 +95,7 @@ def whatif(
     question = WhatIf(lose, drain, change, base, upgrade or "")
     question.validate()
     request = RunRequest(
-        cluster=(_twin_of(snapshot, question),) if snapshot else cluster,
+        cluster=(_cluster_option(snapshot, question),) if snapshot else cluster,
         fleet=fleet,
         impact="observe",
         plugin_options=question.pytest_options,
@@ -115,7 +115,7 @@ def whatif(
     sys.exit(code)
 
 
-def _twin_of(path: Path, question: WhatIf) -> str:
+def _cluster_option(path: Path, question: WhatIf) -> str:
     """Returns the value of ``--cluster`` for a copy of the cluster in a snapshot."""
     from pytest_k8sha.clusters.providers.twin import snapshot_file
     from pytest_k8sha.clusters.spec import NAME

@@ -38,7 +38,7 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     for rule in rules:
         _add_or_renew(rule, document["exceptions"], existing)
 
-    result = (before + yaml_io.dumped(yaml, document) + after).replace("\n", newline)
+    result = (before + yaml_io.dump_round_trip(yaml, document) + after).replace("\n", newline)
     _write(path, encoding.encoded_like(result, original))
 
 

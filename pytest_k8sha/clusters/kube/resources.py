@@ -157,7 +157,7 @@ class Resource:
         query = {"dryRun": "All"} if dry_run else None
         return self._typed(self.client.request("PUT", path, query=query, body=dict(body)))
 
-    def delete(  # noqa: PLR0913, RUF100
+    def delete(
         self,
         name: str,
         namespace: str = "",

@@ -30,7 +30,7 @@ __all__ = [
     "compose",
     "compose_all",
     "dump",
-    "dumped",
+    "dump_round_trip",
     "events",
     "load",
     "load_all",
@@ -86,7 +86,7 @@ def round_trip(text: str) -> YAML:
     return yaml
 
 
-def dumped(yaml: YAML, data: Any) -> str:
+def dump_round_trip(yaml: YAML, data: Any) -> str:
     """Returns the text that a writer from `round_trip` produces for the data."""
     stream = io.StringIO()
     yaml.dump(data, stream)

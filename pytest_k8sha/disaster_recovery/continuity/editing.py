@@ -29,9 +29,9 @@ def edited(document: Document) -> Iterator[Any]:
     """
     yaml = yaml_io.round_trip(document.text)
     data = yaml.load(document.text)
-    before = yaml_io.dumped(yaml, data)
+    before = yaml_io.dump_round_trip(yaml, data)
     yield data
-    after = yaml_io.dumped(yaml, data)
+    after = yaml_io.dump_round_trip(yaml, data)
     if after == before:
         return
 

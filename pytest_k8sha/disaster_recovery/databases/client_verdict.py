@@ -61,17 +61,14 @@ def _judge_endpoint(
 
     is_down = endpoint.name in case.endpoints_down
     outage = None if is_down else case.writing.halt(inject.lo, [case.writing.writes_of(client)])
-    if (outage is None or outage.hi > limit) and client.was_restarted():
+    may_exceed_limit = outage is None or outage.hi > limit
+    if may_exceed_limit and client.was_restarted():
         judge.inconclusive(
             subject, f"the client ran in the container of {client.pod}, which was restarted"
         )
         return ""
 
-    remedy = _SENTINEL_REMEDY if endpoint.monitored else case.service_remedy or _SERVICE_REMEDY
-    if client.stays_on_replica:
-        remedy = _RECONNECT_REMEDY
-    if endpoint.is_proxy:
-        remedy = case.remedies.proxy
+    remedy = _endpoint_remedy(case, client)
     if outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
         if client.stays_on_replica:
@@ -84,6 +81,17 @@ def _judge_endpoint(
 
     thresholds.within(judge, subject, outage, limit, remedy, outage=True)
     return str(outage)
+
+
+def _endpoint_remedy(case: Case, client: EndpointClient) -> str:
+    """Returns what to change if writes through the client's endpoint resume late or never."""
+    if client.endpoint.is_proxy:
+        return case.remedies.proxy
+    if client.stays_on_replica:
+        return _RECONNECT_REMEDY
+    if client.endpoint.monitored:
+        return _SENTINEL_REMEDY
+    return case.service_remedy or _SERVICE_REMEDY
 
 
 def judge_reads(judge: Judge, case: Case, name: str) -> str:

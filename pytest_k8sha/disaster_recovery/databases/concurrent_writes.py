@@ -66,12 +66,17 @@ class Overlap:
 
 @dataclass
 class MemberWrites:
-    """The writes to one member. ``place`` is the table, and ``seat`` the connection. An endpoint has none."""
+    """The writes to one member or endpoint. ``place`` is the table, and ``seat`` is the same as `connection`."""
 
     name: str
     place: str
     seat: Connection | None
     ledger: Ledger
+
+    @property
+    def connection(self) -> Connection | None:
+        """The connection to the member. An endpoint has none."""
+        return self.seat
 
     def attempts(self) -> list[Attempt]:
         """Returns the completed attempts, ordered by sequence number."""
@@ -83,9 +88,9 @@ class MemberWrites:
 
     def taken(self) -> list[AcknowledgedWrite]:
         """Returns the acknowledged writes, each with its term if the database has terms."""
-        return taken(
-            self.attempts(), lambda _: self.name, self.seat.term if self.seat else lambda _: ""
-        )
+        if self.connection:
+            return taken(self.attempts(), lambda _: self.name, self.connection.term)
+        return taken(self.attempts(), lambda _: self.name)
 
     def periods(self) -> list[list[AcknowledgedWrite]]:
         """Returns the acknowledged writes, split wherever the member refused one."""

@@ -61,7 +61,7 @@ class Application:
 
         running = [pod for pod in read("v1", "Pod") if pod["status"].get("phase") == "Running"]
         pods = {pod["metadata"]["uid"]: pod for pod in running}
-        slices = read("discovery.k8s.io/v1", "EndpointSlice")
+        slices = _by_service(read("discovery.k8s.io/v1", "EndpointSlice"))
         services = read("v1", "Service")
         # A pod's address belongs to its headless Service rather than to another one.
         services.sort(key=lambda service: service["spec"].get("clusterIP") != "None")
@@ -97,6 +97,10 @@ class Application:
     def callers(self, name: str) -> list[Component]:
         """Returns the workloads with this name."""
         return self._find(name, self.workloads)
+
+    def pods_of(self, caller: str) -> list[Object]:
+        """Returns the running pods of the workloads with this name."""
+        return [pod for workload in self.callers(caller) for pod in workload.pods]
 
     def target(self, name: str) -> Component | None:
         """Returns the Service, or else the workload, with this name; None for an outside address."""
@@ -251,7 +255,9 @@ def _workload_of(pod: Object) -> tuple[str, str, str]:
     return ("Pod", namespace, name_of(pod))
 
 
-def _service(service: Object, slices: list[Object], pods: dict[str, Object]) -> Component:
+def _service(
+    service: Object, slices: dict[tuple[str, str], list[Object]], pods: dict[str, Object]
+) -> Component:
     """Returns a Service with its own addresses, and those of its endpoints."""
     spec = service["spec"]
     component = Component("Service", service["metadata"]["namespace"], name_of(service))
@@ -262,8 +268,8 @@ def _service(service: Object, slices: list[Object], pods: dict[str, Object]) -> 
         if ip != "None":
             component.addresses |= {(ip, port): port for port in ports.values()}
 
-    for item in slices:
-        if not _is_slice_of(item, component) or item["addressType"] == "FQDN":
+    for item in slices.get((component.namespace, component.name), ()):
+        if item["addressType"] == "FQDN":
             continue
 
         # A headless Service without ports leads to every port of its pods.
@@ -279,10 +285,13 @@ def _service(service: Object, slices: list[Object], pods: dict[str, Object]) -> 
     return component
 
 
-def _is_slice_of(item: Object, service: Component) -> bool:
-    if item["metadata"]["namespace"] != service.namespace:
-        return False
-    return labels_of(item).get("kubernetes.io/service-name") == service.name
+def _by_service(slices: list[Object]) -> dict[tuple[str, str], list[Object]]:
+    """Groups EndpointSlices by the namespace and name of their Service."""
+    grouped: dict[tuple[str, str], list[Object]] = {}
+    for item in slices:
+        service = labels_of(item).get("kubernetes.io/service-name", "")
+        grouped.setdefault((item["metadata"]["namespace"], service), []).append(item)
+    return grouped
 
 
 def _target_ports(item: Object, service_ports: dict[str, int]) -> dict[int, int]:

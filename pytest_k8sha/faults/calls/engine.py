@@ -71,8 +71,7 @@ class CallsEngine:
         application = Application(self._cluster, lambda _: [])
         application.namespaces = [order.spec.calls.namespace] if order.spec.calls else []
         application.refresh()
-        callers = application.callers(order.spec.call_fault.dependency.caller)
-        return application, [pod for workload in callers for pod in workload.pods]
+        return application, application.pods_of(order.spec.call_fault.dependency.caller)
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
         application, callers = self._workloads(order)

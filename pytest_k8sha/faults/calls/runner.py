@@ -109,7 +109,7 @@ class ProxiedTest:
         ]
 
     def pods(self, caller: str) -> list[Object]:
-        return [pod for workload in self.proxy.application.callers(caller) for pod in workload.pods]
+        return self.proxy.application.pods_of(caller)
 
     def _watch_idle(self) -> None:
         """Finds the calls that are made without the test, for as long as it takes every probe to run once."""

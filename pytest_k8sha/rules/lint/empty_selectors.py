@@ -23,7 +23,7 @@ _MAX_COMPARED = 200
 """Limits the pod templates of a namespace that are compared with a selector."""
 
 
-def rated(finding: Finding, manifest: Manifest, applied: ManifestSet) -> Finding:
+def with_severity(finding: Finding, manifest: Manifest, applied: ManifestSet) -> Finding:
     """Returns the finding about a selector that matches nothing, with its severity.
 
     It stays an error only if a workload has the name of its object, or nearly has its labels. Otherwise it is a

@@ -404,7 +404,7 @@ def _run_checks(
 
         rated = outcome
         if manifest and outcome.code in empty_selectors.CODES:
-            rated = empty_selectors.rated(outcome, manifest, applied)
+            rated = empty_selectors.with_severity(outcome, manifest, applied)
 
         finding = _finding(manifest, rules.rule_of(check), rated, applied.manifests[0].path)
         purpose = purpose_by_object.get(str(ref))

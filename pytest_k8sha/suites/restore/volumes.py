@@ -108,7 +108,7 @@ def _backup_time(cluster: Cluster, plan: VolumePlan) -> float | None:
     return None
 
 
-def compare(  # noqa: PLR0913, RUF100
+def compare(
     judge: Judge,
     subject: str,
     plan: VolumePlan,

@@ -148,7 +148,7 @@ def token_trial(testbed: Testbed, judge: Judge) -> None:
         )
 
 
-def judge_policy(  # noqa: PLR0913, RUF100
+def judge_policy(
     testbed: Testbed,
     judge: Judge,
     policy: Sequence[Object],

@@ -21,7 +21,7 @@ from pytest_k8sha.suites.availability.storage import report_problems
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL
 from pytest_k8sha.systems.linkerd import links, policy_rules, traffic_rules
-from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER, has_proxy, refusals
+from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy, parent_statuses, refusals
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS
 
 if TYPE_CHECKING:
@@ -165,13 +165,11 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
         problems = _problems(traffic_rules.traffic_mistakes(obj, scope))
         problems.extend(_missing_backends(obj, scope))
 
-        parents = value_at(obj, "status.parents") or ()
-        controllers = [parent["controllerName"] for parent in parents]
         for parent, reason in refusals(obj):
             message = f"its parent {parent['name']} did not accept it: {reason}"
             problems.append(Problem(message, "not-accepted"))
 
-        if problems or CONTROLLER in controllers or obj["kind"] != "HTTPRoute":
+        if problems or parent_statuses(obj) or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:
             judge.inconclusive(obj, "Linkerd's policy controller has written no status")

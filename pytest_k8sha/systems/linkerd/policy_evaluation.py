@@ -101,11 +101,15 @@ def has_proxy(pod: Object) -> bool:
     return any(container["name"] == "linkerd-proxy" for container in containers(pod))
 
 
+def parent_statuses(route: Object) -> list[Object]:
+    """Returns the entries of a route's ``status.parents`` that Linkerd's policy controller wrote."""
+    parents = value_at(route, "status.parents") or ()
+    return [parent for parent in parents if parent["controllerName"] == CONTROLLER]
+
+
 def refusals(route: Object) -> Iterator[tuple[Object, str]]:
     """Yields each parent for which Linkerd did not accept a route, with the reason."""
-    for parent in value_at(route, "status.parents") or ():
-        if parent["controllerName"] != CONTROLLER:
-            continue
+    for parent in parent_statuses(route):
         for condition in parent.get("conditions") or ():
             if (condition["type"], condition["status"]) == ("Accepted", "False"):
                 yield parent["parentRef"], condition["reason"]

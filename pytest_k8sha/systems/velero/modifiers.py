@@ -178,7 +178,7 @@ def _value(text: str) -> Any:
 
     try:
         # NaN is the only float that differs from itself, and it stays a string.
-        return json.loads(text) if float(text) == float(text) else text  # noqa: PLR0124, RUF100 - not a number
+        return json.loads(text) if float(text) == float(text) else text
     except ValueError:
         return text
 

@@ -76,7 +76,7 @@ def on_disks(stored: Stored) -> list[Key]:
     return [key for key in _claims(stored) if not _gets_new_volume(stored, key)]
 
 
-def judge_restored_files(  # noqa: PLR0913, RUF100
+def judge_restored_files(
     judge: Judge,
     source: Cluster,
     cluster: Cluster,

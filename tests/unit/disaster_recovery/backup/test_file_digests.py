@@ -163,7 +163,7 @@ def test_a_volume_is_read_where_it_is_used(phases: list[str]) -> None:
     )
 
 
-def snapshotted(  # noqa: PLR0913, RUF100
+def snapshotted(
     cluster_has: list[str],
     named: list[VolumePlan],
     rpo: float | None = None,

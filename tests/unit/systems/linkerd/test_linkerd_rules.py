@@ -15,6 +15,7 @@ from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.systems import linkerd
 from pytest_k8sha.systems.linkerd import checks
+from pytest_k8sha.systems.linkerd.policy_evaluation import CONTROLLER
 
 Object = dict[str, Any]
 GOOD = list(yaml.safe_load_all((linkerd.SYSTEM.fixtures / "good.yaml").read_text()))
@@ -202,7 +203,7 @@ REFUSED = "conditions: [{type: Accepted, status: 'False', reason: Gone, message:
         (
             "traffic",
             "HTTPRoute",
-            f"status: {{parents: [{{controllerName: {checks.CONTROLLER}, parentRef: {{name: a}}, {REFUSED}}}]}}",
+            f"status: {{parents: [{{controllerName: {CONTROLLER}, parentRef: {{name: a}}, {REFUSED}}}]}}",
             "not-accepted",
         ),
         (

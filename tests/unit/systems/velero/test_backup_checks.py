@@ -199,7 +199,7 @@ def test_without_hooks_there_is_nothing_to_say() -> None:
         hooks.judge_backup_hooks(Judge(), stored(pod()))
 
 
-def keep(  # noqa: PLR0913, RUF100
+def keep(
     folder: Path,
     name: str,
     spaces: list[str],
