@@ -79,15 +79,19 @@ class NodeImages:
         """Copies the images that the manifests name and the local container engine has. The nodes must already have any
         other image, or pull it."""
         names = named_in(manifests)
-        images = self._images() if names and self._ceiling >= Impact.EXERCISE else None
-        if images:
-            for name in names:
-                try:
-                    if images and images.engine.image(name):
-                        self._copy(images, name, only_new=True)
-                except K8shaError as error:
-                    # The nodes may be able to pull it; if not, a wait reports this.
-                    self.problems[name] = str(error)
+        if not names or self._ceiling < Impact.EXERCISE:
+            return
+        images = self._images()
+        if images is None:
+            return
+
+        for name in names:
+            try:
+                if images.engine.image(name):
+                    self._copy(images, name, only_new=True)
+            except K8shaError as error:
+                # The nodes may be able to pull it; if not, a wait reports this.
+                self.problems[name] = str(error)
 
     def _copy(self, images: _Images, image: str, *, only_new: bool = False) -> None:
         """Copies the image unless any process has already copied this build. With ``only_new``, also skips an image
