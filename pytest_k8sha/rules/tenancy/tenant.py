@@ -380,7 +380,7 @@ class Tenant:
 
             secret = neighbour.create_secret("for the neighbour only")
             with pytest.raises(ApiError):
-                tenant.admin.resource("v1", "Secret").get(secret["metadata"]["name"], neighbour.namespace)
+                tenant.admin.request("get", secret)
 
         ``value`` is stored under the key ``value``, and is masked in the run's records.
         """
