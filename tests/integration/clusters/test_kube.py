@@ -205,7 +205,7 @@ def test_a_user_is_impersonated_after_one_request_that_is_not_signed(east, tmp_p
     timeout = WaitTimeout("the certificate is signed", waited=30.0, attempts=9, last="")
     with (
         patch.object(east.provider, "issuer", return_value=None),
-        patch.object(cluster, "_signed", side_effect=timeout) as signed,
+        patch.object(cluster, "_request_certificate", side_effect=timeout) as signed,
     ):
         assert [whoami(cluster.user(name))[0] for name in ("alice", "bob")] == ["alice", "bob"]
     assert signed.call_count == 1
@@ -213,7 +213,7 @@ def test_a_user_is_impersonated_after_one_request_that_is_not_signed(east, tmp_p
 
 def test_a_certificate_signed_by_the_cluster(east: Cluster) -> None:
     """Where the provider has no CA at hand, the CertificateSigningRequest way gives the same, and leaves no request."""
-    certificate, key = east._signed("bob", ("ops",))
+    certificate, key = east._request_certificate("bob", ("ops",))
     client = east.client.with_certificate(certificate, key, who="bob")
     with pytest.raises(ApiError) as caught:
         client.get("/api/v1/nodes")
