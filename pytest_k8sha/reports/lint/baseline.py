@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding
     from pytest_k8sha.rules.lint.linter import Result
 
+_GRAVITIES = {"note": 0, "warning": 1, "error": 2}
+
 
 @dataclass(frozen=True)
 class Entry:
@@ -48,23 +50,34 @@ class Entry:
             part = "".join(re.findall(r"\[name=.*?\]", field))
 
         name = f"{ref['kind']} {ref['name']} {part}" if ref else part
-        gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
-        gravity += data.get("broken", True) and data["severity"] == "error"
         namespace = ref.get("namespace", "") if ref else None
-        return Entry(
-            rule, name, str(data.get("code", "")), os.path.relpath(data["path"]), namespace, gravity
-        )
+        code = str(data.get("code", ""))
+        path = os.path.relpath(data["path"])
+        return Entry(rule, name, code, path, namespace, _gravity(data))
 
     def covers(self, other: Entry) -> bool:
-        """Whether a later finding of the same rule and name is the same, or less. Its file may have been renamed, or an
-        overlay may have given it another namespace."""
-        is_moved = self.namespace == other.namespace and (
-            self.namespace is not None or not os.path.lexists(self.path)
-        )
-        if not (self.path == other.path or is_moved) or other.gravity > self.gravity:
+        """Whether this earlier finding accounts for a later one of the same rule and name, which is then not new."""
+        if other.gravity > self.gravity or not self._is_same_object(other):
             return False
-        earlier, later = (narrowing.Claim(entry.name, entry.code) for entry in (self, other))
-        return self.code == other.code or bool(narrowing.covering(later, [earlier], [later]))
+        if self.code == other.code:
+            return True
+
+        # A code can list values, such as the missing requests. Fewer of them are no new finding.
+        earlier = narrowing.Claim(self.name, self.code)
+        later = narrowing.Claim(other.name, other.code)
+        return bool(narrowing.covering(later, [earlier], [later]))
+
+    def _is_same_object(self, other: Entry) -> bool:
+        # An overlay may have given the object another namespace.
+        if self.path == other.path:
+            return True
+
+        # An object may have moved to another file.
+        if self.namespace is not None:
+            return self.namespace == other.namespace
+
+        # A finding without an object has only its file, which may have been renamed.
+        return other.namespace is None and not os.path.lexists(self.path)
 
 
 @dataclass(frozen=True)
@@ -117,22 +130,35 @@ def load(path: Path) -> Baseline:
 
 
 def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list[LintFinding]:
-    """Marks each finding as new or not. An entry covers only one, preferably in its own file, so a mistake of one
-    environment is new when it is copied to another. A finding whose exception has expired is new."""
+    """Marks each finding as new or not. A finding whose exception has expired is new.
+
+    An entry covers only one finding, so a mistake of one environment is new when it is copied to another.
+    """
     unused = grouped(((entry.rule, entry.name), entry) for entry in baseline)
-    new = {position: Entry.of(finding.as_dict()) for position, finding in enumerate(findings)}
+    new = {index: Entry.of(finding.as_dict()) for index, finding in enumerate(findings)}
+
+    # Unchanged findings take their entries first, so that a copy in another file cannot take one.
     for exact in (True, False):
-        for position, entry in list(new.items()):
+        for index, entry in list(new.items()):
             candidates = unused.get((entry.rule, entry.name), [])
             earlier = _first_covering(entry, candidates, exact=exact)
             if earlier:
                 candidates.remove(earlier)
-                del new[position]
+                del new[index]
 
-    return [
-        replace(finding, new=position in new or finding.expired)
-        for position, finding in enumerate(findings)
-    ]
+    marked = []
+    for index, finding in enumerate(findings):
+        marked.append(replace(finding, new=index in new or finding.expired))
+    return marked
+
+
+def _gravity(data: dict[str, Any]) -> int:
+    """Returns `Entry.gravity` for a finding of ``--format json``."""
+    gravity = _GRAVITIES[data.get("own_severity", data["severity"])]
+    # An error without the key "broken" counts as broken, so that it covers any later one.
+    if data["severity"] == "error" and data.get("broken", True):
+        gravity += 1
+    return gravity
 
 
 def _first_covering(entry: Entry, candidates: list[Entry], *, exact: bool) -> Entry | None:

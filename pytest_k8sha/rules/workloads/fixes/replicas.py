@@ -21,47 +21,58 @@ if TYPE_CHECKING:
 
 def _may_scale(planner: Planner, workload: Workload) -> bool:
     """Whether the manifest shows no reason for few replicas, and the cluster has room for more."""
-    inventory = planner.inventory
-    terms = list(terms_of(workload))
-    if (
-        not is_editable(workload)
-        or workload.kind != "Deployment"
-        or inventory.wanted(workload) >= REPLICAS
-    ):
+    if not is_editable(workload) or workload.kind != "Deployment":
         return False
-
-    if (
-        rollouts.holds_data(workload)
-        or rollouts.is_recreated(workload)
-        or scale_to_zero.scaler_of(workload)
-    ):
+    if planner.inventory.wanted(workload) >= REPLICAS:
         return False
-
-    scaler = inventory.indexes.autoscaler_of(workload)
-    if scaler and (
-        scale_to_zero.source_of(scaler) or scale_to_zero.reaches_zero(inventory.indexes, scaler)
-    ):
+    if _has_reason_for_few_replicas(planner, workload):
         return False
-    if scaler and scaler["spec"]["maxReplicas"] <= REPLICAS:
+    if _lacks_spare_domain(planner, workload):
         return False
-
-    may_run_alone = inventory.is_single_worker(workload) or shared_claims.may_run_alone(workload)
-    if shared_claims.decision(workload) or (may_run_alone and not scaler):
-        return False
-
-    zones = planner.nodes_by_zone(workload)
-    # Required anti-affinity allows one pod per domain, so the replicas would leave no domain to spare.
-    domains = {HOST: zones.total(), ZONE: len(zones)}
-    if any(
-        term.hard and not term.is_constraint and domains.get(term.key, 0) <= REPLICAS
-        for term in terms
-    ):
+    if not rollouts.can_replace_pods(planner, workload):
         return False
 
     added = max(0, REPLICAS - workload.replicas)
-    return rollouts.can_replace_pods(planner, workload) and rollouts.has_room(
-        planner, workload, added
-    )
+    return rollouts.has_room(planner, workload, added)
+
+
+def _has_reason_for_few_replicas(planner: Planner, workload: Workload) -> bool:
+    """Whether more replicas could do harm, or would contradict what the workload's owner chose."""
+    inventory = planner.inventory
+
+    # More replicas would not replicate data, and Recreate says that two pods must not run at once.
+    if rollouts.holds_data(workload) or rollouts.is_recreated(workload):
+        return True
+    if scale_to_zero.scaler_of(workload):
+        return True
+
+    autoscaler = inventory.indexes.autoscaler_of(workload)
+    if autoscaler and not _may_raise_minimum(planner, autoscaler):
+        return True
+    if shared_claims.decision(workload):
+        return True
+
+    # An autoscaler shows that the workload can run several times.
+    may_run_alone = inventory.is_single_worker(workload) or shared_claims.may_run_alone(workload)
+    return bool(may_run_alone and not autoscaler)
+
+
+def _may_raise_minimum(planner: Planner, autoscaler: Object) -> bool:
+    if scale_to_zero.source_of(autoscaler):
+        return False  # the controller that generates it would revert the patch
+    if scale_to_zero.reaches_zero(planner.inventory.indexes, autoscaler):
+        return False
+
+    # With equal limits, it could no longer scale.
+    return bool(autoscaler["spec"]["maxReplicas"] > REPLICAS)
+
+
+def _lacks_spare_domain(planner: Planner, workload: Workload) -> bool:
+    """Whether required anti-affinity, which allows one pod per domain, would leave no node or zone to spare."""
+    zones = planner.nodes_by_zone(workload)
+    domains = {HOST: zones.total(), ZONE: len(zones)}
+    required = [term for term in terms_of(workload) if term.hard and not term.is_constraint]
+    return any(domains.get(term.key, 0) <= REPLICAS for term in required)
 
 
 def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] | None:
@@ -111,29 +122,45 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
         spec = spread.patch(workload)
 
     scaler = planner.inventory.indexes.autoscaler_of(workload)
-    details = []
-    if spec:
-        details.append(f", spread over {spread}")
-    if budget:
-        details.append(", with a PodDisruptionBudget that allows one eviction")
-    if is_single and not scaler:
-        details.append(", if its pods keep no state of their own")
-    if spec:
-        details.append(f"; {rollouts.side_effect(workload)}")
-
-    # The new template must roll out without an outage, and within a budget that allows one eviction.
-    stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
-    if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
+    details = _describe_details(
+        workload,
+        spread=str(spread) if spec else None,
+        adds_budget=bool(budget),
+        may_keep_state=is_single and not scaler,
+    )
+    if _needs_surge(workload):
         spec = {"strategy": rollouts.surge_strategy(workload), **spec}
 
     def scale_to(replicas: int, fallback: Fix | None = None) -> Fix:
         count = f"at least {replicas}" if scaler else str(replicas)
-        summary = f"Run {count} replicas of {workload}{''.join(details)}."
+        summary = f"Run {count} replicas of {workload}{details}."
         scaling = _scaling_changes(workload, scaler, replicas, spec)
         return Fix(summary, (*scaling, *budget), fallback)
 
     fallback = scale_to(2) if is_single else None
     return scale_to(REPLICAS, fallback)
+
+
+def _describe_details(
+    workload: Workload, *, spread: str | None, adds_budget: bool, may_keep_state: bool
+) -> str:
+    """Returns the end of the fix's summary. ``spread`` is None if the pod template stays as it is."""
+    details = []
+    if spread is not None:
+        details.append(f", spread over {spread}")
+    if adds_budget:
+        details.append(", with a PodDisruptionBudget that allows one eviction")
+    if may_keep_state:
+        details.append(", if its pods keep no state of their own")
+    if spread is not None:
+        details.append(f"; {rollouts.side_effect(workload)}")
+    return "".join(details)
+
+
+def _needs_surge(workload: Workload) -> bool:
+    """Whether the current strategy would cause an outage now, or later exceed a budget that allows one eviction."""
+    stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
+    return stops_all or rollouts.unavailable(workload, REPLICAS) > 1
 
 
 def _scaling_changes(
