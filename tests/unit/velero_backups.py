@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.systems.velero import modifiers
 from pytest_k8sha.systems.velero.archive import Stored
+from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 DAY = 86400.0
 
@@ -52,7 +52,7 @@ def stored(
     return Stored("b", found, about, {key: words.get(key.kind, key.kind.lower()) for key in found})
 
 
-def wanted(**more: Any) -> plan.VeleroPlan:
-    return plan.VeleroPlan.model_validate(
+def wanted(**more: Any) -> VeleroPlan:
+    return VeleroPlan.model_validate(
         {"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"], **more}
     )

@@ -6,6 +6,7 @@ import copy
 from typing import Any
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 
 NAMESPACE = "shop"
@@ -92,8 +93,8 @@ def inventory(*workloads: Workload, **more: Any) -> Inventory:
 
 def bad(found: Any) -> list[Finding]:
     """The breaches that a rule saw."""
-    return [one for one in found if one.ok is False]
+    return [one for one in found if one.is_failed]
 
 
-def verdicts(found: Any) -> dict[str, bool | None]:
-    return {one.subject: one.ok for one in found}
+def verdicts(found: Any) -> dict[str, Verdict]:
+    return {one.subject: one.verdict for one in found}

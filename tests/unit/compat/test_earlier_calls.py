@@ -4,6 +4,7 @@ import http.client
 import json
 import socketserver
 import threading
+import warnings
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
@@ -12,12 +13,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import _process
 from pytest_k8sha._compat import PACKAGE
 from pytest_k8sha._compat.parameters import PARAMETERS
-from pytest_k8sha.errors import Inconclusive, ProgramUnavailable
-from pytest_k8sha.model import Verdict
 from tests.unit.compat.surface import resolve
+
+# The mark below applies to the tests, and not to these imports.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from pytest_k8sha import _process
+    from pytest_k8sha.errors import Inconclusive, ProgramUnavailable
+    from pytest_k8sha.model import Verdict
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 def earlier(path):
@@ -163,7 +169,9 @@ def test_one_program_is_built_at_its_path(tmp_path, monkeypatch):
 
 def test_a_session_needs_only_the_config(pytester):
     """It then uses the plugin's own provisioner."""
-    session = earlier("plugin.session:Session")(pytester.parseconfigure())
+    config = pytester.parseconfigure()  # It adds filters that override the mark.
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+        session = earlier("plugin.session:Session")(config)
     assert session._provisioner is earlier("plugin.provision")
 
 

@@ -12,6 +12,8 @@ import pytest
 from tests.unit.compat import surface
 from tests.unit.compat.test_surface import holds, missing, narrowed
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
 OTHER_DEFAULT = {
     ("ExampleEnvironment", "service"): "the same module, under its current name",
     ("Health", "problem"): "a reworded message",

@@ -1,11 +1,17 @@
 """Plugins that supported a system before pytest-k8sha did keep working."""
 
+import warnings
+
 import pytest
 
-from pytest_k8sha.cluster_comparison import engines
-from pytest_k8sha.errors import UsageError
-from pytest_k8sha.tenancy.models.namespace import NamespaceModel
-from pytest_k8sha.tenancy.models.registry import Models
+# The mark below applies to the tests, and not to these imports.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from pytest_k8sha.cluster_comparison import engines
+    from pytest_k8sha.errors import UsageError
+    from pytest_k8sha.tenancy.models.namespace import NamespaceModel
+    from pytest_k8sha.tenancy.models.registry import Models
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 class Capsule(NamespaceModel):

@@ -19,6 +19,8 @@ from pytest_k8sha._compat.parameters import PARAMETERS
 from pytest_k8sha.core import processes
 from tests.unit.compat.test_surface import holds, missing
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
 
 def test_renamed_names_import() -> None:
     """Each entry of the table leads to a value."""

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import warnings
 from dataclasses import replace
 
 import pytest
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.workloads.model import RuleResult
+
+# The mark below applies to the tests, and not to these imports.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from pytest_k8sha.workloads.model import RuleResult
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 @pytest.mark.parametrize(

@@ -351,6 +351,7 @@ def test_a_system_without_declarations_is_read_by_file_name(install: Install) ->
         assert name in registry.ExtensionPoint(name).provided_by(widgets)
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_the_removed_module_of_a_built_in_system_imports() -> None:
     assert import_module("pytest_k8sha.systems.keda.add_on_namespaces").ADD_ON_NAMESPACES == [
         "keda"

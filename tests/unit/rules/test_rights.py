@@ -23,8 +23,10 @@ from pytest_k8sha.rules.catalogue import SUITES, Catalogue
 from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.tenancy import mapping, object_summary, template
 from pytest_k8sha.rules.tenancy.access import HARMLESS, Pair, Rule
-from pytest_k8sha.suites.availability import storage
 from pytest_k8sha.suites.tenancy import visibility
+from pytest_k8sha.systems.longhorn.checks import LONGHORN
+from pytest_k8sha.systems.minio.checks import MINIO
+from pytest_k8sha.systems.rook.checks import CEPH
 from tests.unit.test_architecture import NAMES, imports
 
 ROOT = Path(__file__).parents[3]
@@ -132,7 +134,7 @@ def test_the_role_allows_the_storage_systems_that_are_judged() -> None:
     """Each storage system's kinds are readable."""
     systems = {
         (system.api_version.partition("/")[0], plural(system.kind))
-        for system in (*storage.CEPH, *storage.LONGHORN, *storage.MINIO)
+        for system in (*CEPH, *LONGHORN, *MINIO)
     }
     assert systems
     assert not [pair for pair in systems if not allows("availability", *pair)]

@@ -15,12 +15,12 @@ from pytest_k8sha.faults.probes import control_plane, managed_control_plane
 from pytest_k8sha.rules.workloads import container_shutdown, ingresses
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.namespaces import is_system
-from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.systems.chaos_mesh import install
+from pytest_k8sha.systems.csi_snapshots import snapshots
 from pytest_k8sha.systems.ingress_nginx import ingress_controllers as ingress_nginx
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
-from pytest_k8sha.systems.mcs_api import checks as multicluster_services
 from pytest_k8sha.systems.postgres import database as postgres
+from pytest_k8sha.systems.submariner import internal_imports
 from pytest_k8sha.systems.traefik import ingress_controllers as traefik
 from pytest_k8sha.systems.velero import template
 
@@ -95,7 +95,7 @@ def test_each_foreign_group_has_its_file() -> None:
     assert not missing, "\n".join(["describe these systems in assumptions.yaml:", *missing])
 
 
-FAMILIES = {family.name: family for family in postgres.FAMILIES}
+FAMILIES = {family.name: family for family in postgres.POSTGRES_FAMILIES}
 DRAIN_COMMANDS = {
     program: command for command, program in container_shutdown.drain_commands().items()
 }
@@ -106,11 +106,11 @@ SERVICES = {service.name: service for service in managed_control_plane.MANAGED_S
     ("system", "assumption", "value"),
     [
         ("chaos-mesh", "open_namespace", install.ALLOWED),
-        ("csi-snapshots", "default_class", volumes.DEFAULT_CLASS),
+        ("csi-snapshots", "default_class", snapshots.DEFAULT_CLASS),
         ("velero", "left_out", template.LEFT_OUT),
         ("longhorn", "job_label", longhorn_jobs.JOB),
         ("longhorn", "group_label", longhorn_jobs.GROUP),
-        ("longhorn", "tasks_that_save", longhorn_jobs.SAVING),
+        ("longhorn", "tasks_that_save", longhorn_jobs.BACKUP_TASKS),
         ("longhorn", "while_detached", longhorn_jobs.WHILE_DETACHED),
         ("patroni", "application", FAMILIES["Patroni"].marks),
         ("patroni", "cluster", FAMILIES["Patroni"].group),
@@ -120,7 +120,7 @@ SERVICES = {service.name: service for service in managed_control_plane.MANAGED_S
         ("cloudnativepg", "container", FAMILIES["CloudNativePG"].container),
         ("zalando-postgres", "application", FAMILIES["Zalando's operator"].marks),
         ("zalando-postgres", "cluster", FAMILIES["Zalando's operator"].group),
-        ("submariner", "source_namespace", multicluster_services.SOURCE[0]),
+        ("submariner", "source_namespace", internal_imports.SOURCE[0]),
         ("ingress-nginx", "controller", ingress_nginx.CLASS_BY_DEFAULT),
         ("ingress-nginx", "drains", DRAIN_COMMANDS["ingress-nginx"]),
         ("traefik", "controller", traefik.TRAEFIK),

@@ -83,6 +83,7 @@ def test_all_that_a_system_declares_loads(system: System) -> None:
         point.provided_by(system)
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_no_module_is_left_undeclared(system: System) -> None:
     """A module that is named like an extension point of earlier releases contributes to that point."""
     for name in POINTS:

@@ -12,6 +12,7 @@ import pytest
 from pytest_k8sha.clusters.fleet import Fleet
 from pytest_k8sha.clusters.kube.execute import Executed
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 from pytest_k8sha.rules.address_ranges import manifest_reader, memberships_of, ranges_of
 from pytest_k8sha.rules.judge import Judge
@@ -110,7 +111,7 @@ def test_a_policy_that_the_operator_marked_as_invalid() -> None:
         "CiliumNetworkPolicy", "p", spec={"endpointSelector": {}, "ingress": [{}]}, status=status
     )
     (mistake,) = policy_rules.policy_mistakes(policy, Scope(listed()))
-    assert (mistake.code, "too many ports" in mistake.message) == ("reported-invalid", True)
+    assert (mistake.code, "too many ports" in mistake.seen) == ("reported-invalid", True)
 
 
 @pytest.mark.parametrize(
@@ -158,20 +159,20 @@ def service(port: str = "http", **annotations: str) -> Object:
 @pytest.mark.parametrize(
     ("affinity", "remote", "complete", "expected"),
     [
-        ("local", service(is_global="true"), True, (True, "")),
-        ("local", service(), True, (False, "not-shared")),
-        ("local", service(), False, (None, "")),
-        ("local", service(is_global="true", shared="false"), True, (False, "not-shared")),
-        ("none", service(is_global="true", shared="false"), True, (True, "")),
-        ("none", service("web", is_global="true"), True, (False, "ports-differ")),
+        ("local", service(is_global="true"), True, (Verdict.PASSED, "")),
+        ("local", service(), True, (Verdict.FAILED, "not-shared")),
+        ("local", service(), False, (Verdict.NOT_EVALUATED, "")),
+        ("local", service(is_global="true", shared="false"), True, (Verdict.FAILED, "not-shared")),
+        ("none", service(is_global="true", shared="false"), True, (Verdict.PASSED, "")),
+        ("none", service("web", is_global="true"), True, (Verdict.FAILED, "ports-differ")),
     ],
 )
 def test_a_global_service(
-    affinity: str, remote: Object, complete: bool, expected: tuple[bool | None, str]
+    affinity: str, remote: Object, complete: bool, expected: tuple[Verdict, str]
 ) -> None:
     own = service(is_global="true", affinity=affinity)
     result = cluster_mesh.compare_service(own, {"west": [remote]}, complete=complete)
-    assert (result.ok, result.code) == expected
+    assert (result.verdict, result.code) == expected
 
 
 def test_the_identities_of_two_clusters() -> None:

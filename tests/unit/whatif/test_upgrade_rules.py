@@ -56,7 +56,7 @@ def verdict(check, *arguments):
 
 
 def codes(results):
-    return [result.code.partition(":")[0] for result in results if result.ok is False]
+    return [result.code.partition(":")[0] for result in results if result.is_failed]
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_a_kind_without_a_successor_fails_by_its_objects_and_not_by_the_requests
     )
     assert codes(api_usage.in_objects(plan, ())) == ["removed-kind"]
     assert [
-        r.open
+        r.is_inconclusive
         for r in api_usage.in_requests(plan, metrics, {("policy/v1beta1", "podsecuritypolicies")})
     ] == [True]
 

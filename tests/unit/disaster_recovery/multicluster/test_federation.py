@@ -41,6 +41,7 @@ from pytest_k8sha.suites.failover import endpoints, service_dns
 from pytest_k8sha.suites.failover import propagation as propagation_checks
 from pytest_k8sha.systems.mcs_api import checks as multicluster_services
 from pytest_k8sha.systems.mcs_api.checks import FleetServices, Member
+from pytest_k8sha.systems.submariner import internal_imports
 from tests.beside import served
 
 DEPLOYMENT = Key("apps", "Deployment", "shop", "web")
@@ -324,7 +325,7 @@ def kept(labels: dict[str, str], *clusters: str) -> dict[str, Any]:
 def test_submariner_keeps_unused_imports(monkeypatch: pytest.MonkeyPatch) -> None:
     """NAME-NAMESPACE-CLUSTER in its own namespace for each export, and NAME-NAMESPACE in the broker's; the pods of the
     service's namespace use the import of its own name (submariner-io/lighthouse, pkg/agent/controller)."""
-    source = dict(zip(multicluster_services.SOURCE, ("old", "api"), strict=True))
+    source = dict(zip(internal_imports.SOURCE, ("old", "api"), strict=True))
     imports = {
         "shop/web": imported("east"),
         "submariner-operator/web-shop-east": imported("east"),

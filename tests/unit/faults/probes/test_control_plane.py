@@ -10,10 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import TransportError
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import control_plane, managed_control_plane
 from pytest_k8sha.faults.probes.control_plane import Endpoint, Health, parse_health
 from pytest_k8sha.faults.probes.leader_leases import judge_leaders
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE
+from pytest_k8sha.systems.aks import AKS
+from pytest_k8sha.systems.eks import EKS
+from pytest_k8sha.systems.gke import GKE
 from tests import detection
 
 READY = "[+]ping ok\n[+]etcd ok\n[+]informer-sync ok\n[+]shutdown ok\n"
@@ -35,7 +39,9 @@ def said(ready: Any = READY, live: Any = LIVE) -> dict[tuple[str, str], Any]:
 
 def breaches(answers: dict[tuple[str, str], Any]) -> list[tuple[str, str]]:
     return [
-        (s.subject, s.code) for s in control_plane.judge_health([ONE, TWO], answers) if not s.ok
+        (s.subject, s.code)
+        for s in control_plane.judge_health([ONE, TWO], answers)
+        if not s.is_passed
     ]
 
 
@@ -113,22 +119,29 @@ def lease(
     }
 
 
-def identities(*leases: dict[str, Any]) -> list[tuple[str, bool | None]]:
+def identities(*leases: dict[str, Any]) -> list[tuple[str, Verdict]]:
     return [
-        (s.subject, s.ok) for s in control_plane.judge_identities([ONE, TWO], list(leases), NOW)
+        (s.subject, s.verdict)
+        for s in control_plane.judge_identities([ONE, TWO], list(leases), NOW)
     ]
 
 
 def test_leases_are_fresh_or_stale_by_their_renewals() -> None:
     """A Lease is valid for an hour and renewed every ten seconds: after three missed renewals its server is gone."""
-    assert identities(lease("a", 5), lease("b", 29)) == [("Lease a", True), ("Lease b", True)]
-    assert ("Lease b", False) in identities(lease("a", 5), lease("b", 31))
-    assert ("Lease b", False) in identities(lease("a", 5), lease("b", None))
+    assert identities(lease("a", 5), lease("b", 29)) == [
+        ("Lease a", Verdict.PASSED),
+        ("Lease b", Verdict.PASSED),
+    ]
+    assert ("Lease b", Verdict.FAILED) in identities(lease("a", 5), lease("b", 31))
+    assert ("Lease b", Verdict.FAILED) in identities(lease("a", 5), lease("b", None))
 
 
 def test_a_lease_from_the_future_is_fresh() -> None:
     """The server's time is known to the second only, so a renewal may seem to lie ahead."""
-    assert identities(lease("a", -0.9), lease("b", 0)) == [("Lease a", True), ("Lease b", True)]
+    assert identities(lease("a", -0.9), lease("b", 0)) == [
+        ("Lease a", Verdict.PASSED),
+        ("Lease b", Verdict.PASSED),
+    ]
 
 
 def test_a_clock_that_is_ahead_tells_of_no_life() -> None:
@@ -136,25 +149,28 @@ def test_a_clock_that_is_ahead_tells_of_no_life() -> None:
     found = list(
         control_plane.judge_identities([ONE, TWO], [lease("a", -3600), lease("b", -2)], NOW)
     )
-    assert [(s.ok, s.open) for s in found] == [(None, True), (True, False)]
+    assert [s.verdict for s in found] == [Verdict.INCONCLUSIVE, Verdict.PASSED]
     (seen,) = judge_leaders({"kube-scheduler": lease("x", -3600, duration=15)}, NOW)
-    assert (seen.ok, seen.open) == (None, True)
+    assert seen.is_inconclusive
     assert "a clock is wrong" in seen.seen
 
 
 def test_servers_and_leases_are_counted_where_they_cannot_be_paired() -> None:
     """Two endpoints and one fresh Lease: one of them writes nothing."""
-    assert identities(lease("a", 1)) == [("Lease a", True), ("API servers", False)]
-    assert identities() == [("API servers", False)]
+    assert identities(lease("a", 1)) == [
+        ("Lease a", Verdict.PASSED),
+        ("API servers", Verdict.FAILED),
+    ]
+    assert identities() == [("API servers", Verdict.FAILED)]
 
 
 def test_servers_and_leases_are_paired_by_address() -> None:
     """Where Leases say whose they are, the endpoint without one is named, and so is a server that is not listed."""
     assert identities(lease("a", 1, "10.0.0.1"), lease("b", 1, "10.0.0.9")) == [
-        ("Lease a", True),
-        ("Lease b", True),
-        ("API server 10.0.0.2:6443", False),
-        ("API server 10.0.0.9", False),
+        ("Lease a", Verdict.PASSED),
+        ("Lease b", Verdict.PASSED),
+        ("API server 10.0.0.2:6443", Verdict.FAILED),
+        ("API server 10.0.0.9", Verdict.FAILED),
     ]
 
 
@@ -167,15 +183,22 @@ def test_leaders() -> None:
         (lease("x", 2, duration=15), "", "x_1"),
     ):
         (seen,) = judge_leaders({"kube-scheduler": given_}, NOW)
-        assert (seen.ok, detection.codes([seen])) == (not code, [code] if code else [])
+        assert seen.verdict is (Verdict.FAILED if code else Verdict.PASSED)
+        assert detection.codes([seen]) == ([code] if code else [])
         assert value in seen.seen
 
 
 def test_three_members_or_more() -> None:
     """None is a breach as well: then the cluster advertises no API server to its own pods."""
-    for count, ok in ((0, False), (1, False), (2, False), (3, True), (5, True)):
+    for count, verdict in (
+        (0, Verdict.FAILED),
+        (1, Verdict.FAILED),
+        (2, Verdict.FAILED),
+        (3, Verdict.PASSED),
+        (5, Verdict.PASSED),
+    ):
         (seen,) = control_plane.judge_number([ONE] * count)
-        assert seen.ok is ok
+        assert seen.verdict is verdict
 
 
 def node(*labels: str) -> dict[str, Any]:
@@ -205,27 +228,27 @@ def test_eks_has_the_two_api_servers_that_it_promises() -> None:
     """At least two API servers, and three etcd of their own
     (https://docs.aws.amazon.com/eks/latest/userguide/disaster-recovery-resiliency.html). GKE and AKS promise no number,
     and the one address that is listed says nothing of it."""
-    eks, gke, aks = managed_control_plane.SERVICES
-    for service, count, ok in (
-        (eks, 2, True),
-        (eks, 1, False),
-        (eks, 3, True),
-        (gke, 1, None),
-        (aks, 3, True),
+    for service, count, verdict in (
+        (EKS, 2, Verdict.PASSED),
+        (EKS, 1, Verdict.FAILED),
+        (EKS, 3, Verdict.PASSED),
+        (GKE, 1, Verdict.NOT_EVALUATED),
+        (AKS, 3, Verdict.PASSED),
     ):
         (seen,) = managed_control_plane.judge_number(service, [ONE] * count)
-        assert seen.ok is ok, (service.name, count)
+        assert seen.verdict is verdict, (service.name, count)
 
 
 def test_a_service_replaces_its_api_servers() -> None:
     """The Lease of one that is gone remains for an hour, and several stand behind one address: no fault of either."""
     leases = [lease("a", 5), lease("b", 9), lease("gone", 1800)]
-    found = managed_control_plane.judge_identities(managed_control_plane.SERVICES[0], leases, NOW)
-    assert [(s.subject, s.ok) for s in found] == [("Lease a", True), ("Lease b", True)]
-    (seen,) = managed_control_plane.judge_identities(
-        managed_control_plane.SERVICES[1], leases[2:], NOW
-    )
-    assert (seen.ok, seen.open) == (None, True)
+    found = managed_control_plane.judge_identities(EKS, leases, NOW)
+    assert [(s.subject, s.verdict) for s in found] == [
+        ("Lease a", Verdict.PASSED),
+        ("Lease b", Verdict.PASSED),
+    ]
+    (seen,) = managed_control_plane.judge_identities(GKE, leases[2:], NOW)
+    assert seen.is_inconclusive
 
 
 def test_leaders_that_users_cannot_configure() -> None:
@@ -240,11 +263,11 @@ def test_leaders_that_users_cannot_configure() -> None:
         resource=lambda *_: SimpleNamespace(find=lambda *key: objects.get(key))
     )
     leases = control_plane.leader_leases(cluster)
-    assert {s.subject: s.ok for s in judge_leaders(leases, NOW)} == {
-        "kube-scheduler": None,
-        "kube-controller-manager": True,
+    assert {s.subject: s.verdict for s in judge_leaders(leases, NOW)} == {
+        "kube-scheduler": Verdict.NOT_EVALUATED,
+        "kube-controller-manager": Verdict.PASSED,
     }
     (gone,) = judge_leaders({"kube-scheduler": long}, NOW + 60)
-    assert gone.ok is False
+    assert gone.is_failed
     (hidden,) = judge_leaders({"kube-scheduler": None}, NOW, operator="GKE")
-    assert (hidden.ok, hidden.open) == (None, False)
+    assert hidden.verdict is Verdict.NOT_EVALUATED

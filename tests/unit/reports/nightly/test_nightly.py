@@ -287,7 +287,7 @@ def test_a_mistake_changes_nothing(site: Site, option: str) -> None:
 def test_a_cluster_that_hangs_ends_at_its_time_limit(site: Site) -> None:
     """A program that never ends stands in for pytest."""
     hanging = [sys.executable, "-c", "import signal; signal.pause()"]
-    site.patch.setattr(nightly.run, "quiet_pytest", lambda *_: (hanging, {}))
+    site.patch.setattr(nightly, "quiet_pytest", lambda *_: (hanging, {}))
     done = CliRunner().invoke(
         app, ["nightly", "--cluster=a=context", "--timeout=0.1", f"--notify={site.hook.url}"]
     )

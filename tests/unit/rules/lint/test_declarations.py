@@ -59,6 +59,7 @@ def test_a_declared_function_runs_and_its_finding_has_the_object_and_the_line(mo
     )
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_a_rule_of_an_earlier_release_gives_the_same_finding(monkeypatch):
     earlier = import_module("pytest_k8sha.lint.stateful.mistakes")
 
@@ -73,6 +74,7 @@ def test_a_rule_of_an_earlier_release_gives_the_same_finding(monkeypatch):
     assert findings[0] == findings[1] != []
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_a_finding_has_the_members_of_an_earlier_mistake():
     cache = {"kind": "Cache", "metadata": {"name": "web"}, "spec": {"size": 1}}
     (finding,) = size(cache, None)

@@ -63,9 +63,7 @@ def gateway(name: str, namespaces: str) -> str:
 def test_only_what_the_manifests_show_fails(text: str, codes: list[str]) -> None:
     """The Gateway, the Service, the grant and the labels of the namespace may all be in other manifests."""
     applied = ManifestSet(objects.read(Text("routes.yaml", text)).manifests, "default")
-    assert [
-        result.code for result in route_rules.references(applied) if result.ok is False
-    ] == codes
+    assert [result.code for result in route_rules.references(applied) if result.is_failed] == codes
 
 
 def verdicts(text: str) -> list[str]:

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.rules.lint import files, reference
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
@@ -523,10 +524,10 @@ def test_the_check_on_a_cluster_reports_errors_of_workloads_and_cron_jobs() -> N
         workloads=[Workload(objects["StatefulSet"])], objects=lambda *_: [objects["CronJob"]]
     )
     assert [
-        (result.subject, result.ok, result.code) for result in templates(inventory, ["shop"])
+        (result.subject, result.verdict, result.code) for result in templates(inventory, ["shop"])
     ] == [
-        ("StatefulSet shop/orders", False, "clone-not-used"),
-        ("CronJob shop/orders-dump", True, ""),
+        ("StatefulSet shop/orders", Verdict.FAILED, "clone-not-used"),
+        ("CronJob shop/orders-dump", Verdict.PASSED, ""),
     ]
     assert [result.subject for result in templates(inventory, ["other"])] == [
         "StatefulSet shop/orders"

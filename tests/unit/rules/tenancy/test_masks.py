@@ -61,9 +61,9 @@ def test_other_values_stay() -> None:
 def test_half_a_line_is_left_out() -> None:
     """A log that the server cut off may end in half a secret, which nothing knows."""
     assert container_logs.whole_lines("a\nb") == "a\nb"
-    cut = "first line\n" + "x" * container_logs.BYTES
+    cut = "first line\n" + "x" * container_logs.MAX_LOG_BYTES
     assert container_logs.whole_lines(cut) == "first line"
-    assert container_logs.whole_lines("x" * container_logs.BYTES) == ""
+    assert container_logs.whole_lines("x" * container_logs.MAX_LOG_BYTES) == ""
 
 
 def test_messages_can_be_left_out() -> None:

@@ -167,7 +167,8 @@ def test_only_default_permissions_pass(
     assert [code.startswith(f"public-binding:{subject.partition(' ')[2]}:") for code in codes] == (
         [] if passes else [True]
     )
-    assert [result.ok for result in linted(*present)] == [passes]
+    verdict = Verdict.PASSED if passes else Verdict.FAILED
+    assert [result.verdict for result in linted(*present)] == [verdict]
 
 
 @pytest.mark.parametrize(
@@ -185,7 +186,7 @@ def test_a_widened_default_role_fails_and_keeps_its_binding() -> None:
     widened = {**DISCOVERY, "rules": [*DISCOVERY["rules"], SECRETS]}
     (finding,) = checked(widened).findings
     (result,) = linted(widened)
-    assert (finding.verdict, result.ok) == (Verdict.FAILED, False)
+    assert (finding.verdict, result.verdict) == (Verdict.FAILED, Verdict.FAILED)
     reason = 'allowed by ClusterRoleBinding "d" of ClusterRole "system:discovery" to Group "system:authenticated"'
     for remedy in (finding.remedy, result.remedy, grants.remedy(f"{reason}, of Kubernetes itself")):
         assert "keep the binding" in remedy
@@ -201,10 +202,10 @@ def test_aggregated_rules_are_found_at_their_source() -> None:
     ]
     source = rbac("ClusterRole", "reader", labels={"to": "extra"}, rules=[SECRETS])
     (result,) = linted(*roles, source, binding(ANONYMOUS))
-    assert result.ok is False
+    assert result.is_failed
     assert "ClusterRole reader" in result.seen
-    assert [(result.ok, result.open) for result in linted(*roles, binding(ANONYMOUS))] == [
-        (None, True)
+    assert [result.verdict for result in linted(*roles, binding(ANONYMOUS))] == [
+        Verdict.INCONCLUSIVE
     ]
 
 

@@ -29,6 +29,7 @@ def earlier(module: str, name: str) -> Any:
 @pytest.mark.parametrize(
     ("names", "expected"), [(ADD_ONS, True), ("shop argocd-apps my-istio-system istio", False)]
 )
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) -> None:
     pattern = earlier("tenancy.namespace_owners", "ADD_ONS")
     assert pattern.fullmatch("default")
@@ -36,6 +37,7 @@ def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) 
         assert namespace_owners.is_add_on(name) is bool(pattern.fullmatch(name)) is expected, name
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_a_distribution_adds_public_bindings() -> None:
     assert grants.DEFAULT_BINDINGS["basic-user"] == grants.DEFAULT_BINDINGS["system:basic-user"]
     assert grants.DEFAULT_BINDINGS.get("edit") is None
@@ -65,5 +67,6 @@ def test_unevaluated_policies_are_listed_for_the_given_tenants() -> None:
     assert connections.undecided(shop) == ["global", "own"]
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_holds_keeps_its_earlier_module() -> None:
     assert earlier("suites.tenancy.network", "holds") is holds

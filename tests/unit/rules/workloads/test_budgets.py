@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import budgets
 from tests import detection
 from tests.unit.workload_sample import (
@@ -68,10 +69,10 @@ def test_each_workload_has_one_budget() -> None:
     )
     seen = list(budgets.coverage(found))
     assert verdicts(seen) == {
-        "Deployment shop/web": True,
-        "Deployment shop/two": False,
-        "Deployment shop/bare": False,
-        "Deployment shop/one": None,
+        "Deployment shop/web": Verdict.PASSED,
+        "Deployment shop/two": Verdict.FAILED,
+        "Deployment shop/bare": Verdict.FAILED,
+        "Deployment shop/one": Verdict.NOT_EVALUATED,
     }
     assert "2 PodDisruptionBudgets" in bad(seen)[0].seen
     assert "c (selects app=bear)" in bad(seen)[1].seen
@@ -90,8 +91,8 @@ def test_a_budget_lets_one_go_and_keeps_one() -> None:
         budgets=[budget(minAvailable=2), budget("job", "job", maxUnavailable="100%")],
     )
     assert verdicts(budgets.satisfiable(found)) == {
-        "PodDisruptionBudget shop/web": True,
-        "PodDisruptionBudget shop/job": False,
+        "PodDisruptionBudget shop/web": Verdict.PASSED,
+        "PodDisruptionBudget shop/job": Verdict.FAILED,
     }
     found.autoscalers = [scaler]
     assert [one.subject for one in bad(budgets.satisfiable(found))] == [
@@ -103,7 +104,7 @@ def test_a_budget_lets_one_go_and_keeps_one() -> None:
 def test_a_budget_of_a_single_replica_blocks() -> None:
     """The one replica must stay: no drain can finish, and the remedy is a second replica."""
     (seen,) = budgets.satisfiable(inventory(workload(replicas=1), budgets=[budget(minAvailable=1)]))
-    assert (seen.ok, seen.code) == (False, "blocks-eviction")
+    assert (seen.verdict, seen.code) == (Verdict.FAILED, "blocks-eviction")
     assert "2 replicas" in seen.remedy
 
 
@@ -120,30 +121,30 @@ FAILED = {
 
 
 @pytest.mark.parametrize(
-    ("status", "owned", "ok", "code", "says"),
+    ("status", "owned", "verdict", "code", "says"),
     [
-        ({"expectedPods": 3, "desiredHealthy": 2}, False, True, "", "allows 1"),
+        ({"expectedPods": 3, "desiredHealthy": 2}, False, Verdict.PASSED, "", "allows 1"),
         (
             {"expectedPods": 3, "desiredHealthy": 3},
             False,
-            False,
+            Verdict.FAILED,
             "blocks-eviction",
             "Rollout shop/web",
         ),
-        ({"expectedPods": 3, "desiredHealthy": 0}, False, False, "protects-no-pod", ""),
+        ({"expectedPods": 3, "desiredHealthy": 0}, False, Verdict.FAILED, "protects-no-pod", ""),
         (
             {"expectedPods": 3, "desiredHealthy": 2, **FAILED},
             False,
-            False,
+            Verdict.FAILED,
             "sync-failed",
             "no scale",
         ),
-        ({}, False, None, "", "counts no pod"),
-        ({"expectedPods": 1, "desiredHealthy": 1}, True, None, "", "Cluster db"),
+        ({}, False, Verdict.INCONCLUSIVE, "", "counts no pod"),
+        ({"expectedPods": 1, "desiredHealthy": 1}, True, Verdict.NOT_EVALUATED, "", "Cluster db"),
     ],
 )
 def test_a_budget_of_foreign_pods_is_judged_by_its_count(
-    status: dict[str, Any], owned: bool, ok: bool | None, code: str, says: str
+    status: dict[str, Any], owned: bool, verdict: Verdict, code: str, says: str
 ) -> None:
     """The inventory does not know the replicas of an Argo Rollout or an operator's cluster; the disruption controller
     does. The budget that an operator made for its own primary blocks by design, and is no breach."""
@@ -153,26 +154,26 @@ def test_a_budget_of_foreign_pods_is_judged_by_its_count(
     (seen,) = budgets.satisfiable(
         inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0"))
     )
-    assert (seen.ok, detection.codes([seen])) == (ok, [code] if code else [])
+    assert (seen.verdict, detection.codes([seen])) == (verdict, [code] if code else [])
     assert says in seen.seen
 
 
 @pytest.mark.parametrize(
-    ("strategy", "ok"),
+    ("strategy", "verdict"),
     [
-        ({}, True),  # 25 % of 3, rounded down, is none
-        ({"type": "Recreate"}, False),
+        ({}, Verdict.PASSED),  # 25 % of 3, rounded down, is none
+        ({"type": "Recreate"}, Verdict.FAILED),
         # Then one, as no update could begin else.
-        ({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}, True),
-        ({"rollingUpdate": {"maxUnavailable": 1}}, True),
-        ({"rollingUpdate": {"maxUnavailable": 2}}, False),
-        ({"rollingUpdate": {"maxUnavailable": "100%"}}, False),
+        ({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}, Verdict.PASSED),
+        ({"rollingUpdate": {"maxUnavailable": 1}}, Verdict.PASSED),
+        ({"rollingUpdate": {"maxUnavailable": 2}}, Verdict.FAILED),
+        ({"rollingUpdate": {"maxUnavailable": "100%"}}, Verdict.FAILED),
     ],
 )
-def test_an_update_stays_within_the_budget(strategy: dict[str, object], ok: bool) -> None:
+def test_an_update_stays_within_the_budget(strategy: dict[str, object], verdict: Verdict) -> None:
     """maxUnavailable rounds down, as the Deployment controller does, and is held against the budget."""
     found = inventory(workload(strategy=strategy), budgets=[budget(maxUnavailable=1)])
-    assert [one.ok for one in budgets.rollout(found)] == [ok]
+    assert [one.verdict for one in budgets.rollout(found)] == [verdict]
 
 
 def test_stateful_updates() -> None:
@@ -183,33 +184,39 @@ def test_stateful_updates() -> None:
         workload("c", kind="StatefulSet", updateStrategy={"type": "OnDelete"}),
         services=[service("b", "b")],
     )
-    assert [one.ok for one in budgets.rollout(found)] == [True, False, None]
+    assert [one.verdict for one in budgets.rollout(found)] == [
+        Verdict.PASSED,
+        Verdict.FAILED,
+        Verdict.NOT_EVALUATED,
+    ]
 
 
 def test_an_update_without_surge_takes_the_only_replica() -> None:
     """Where both limits round to nothing, one pod goes first (``ResolveFenceposts``)."""
     strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}
     assert [
-        result.ok
+        result.verdict
         for result in budgets.rollout(
             inventory(workload(replicas=1, strategy=strategy), services=[service()])
         )
-    ] == [False]
+    ] == [Verdict.FAILED]
 
 
 def test_a_budget_without_a_bound_blocks_every_drain() -> None:
     """The message says what it lacks."""
     (result,) = budgets.satisfiable(inventory(workload(), budgets=[budget()]))
-    assert not result.ok
+    assert not result.is_passed
     assert "neither minAvailable nor maxUnavailable" in result.seen
 
 
-@pytest.mark.parametrize(("least", "ok"), [(7, True), (8, False)])
-def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int, ok: bool) -> None:
+@pytest.mark.parametrize(("least", "verdict"), [(7, Verdict.PASSED), (8, Verdict.FAILED)])
+def test_a_shared_budget_counts_the_other_workloads_during_an_update(
+    least: int, verdict: Verdict
+) -> None:
     """An update takes one of eight pods away, whichever of the two workloads it is."""
     both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
     results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
-    assert [result.ok for result in results] == [ok, ok]
+    assert [result.verdict for result in results] == [verdict, verdict]
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.rules.workloads import conflicts
 from tests.unit.workload_sample import inventory, service, thing, verdicts, workload
@@ -18,31 +19,31 @@ def ingress(name: str, /, **port: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("backend", "ok"),
+    ("backend", "verdict"),
     [
-        (ingress("web", number=80), True),
-        (ingress("web", name="http"), True),
-        (ingress("wbe", number=80), False),
-        (ingress("web", number=8080), False),
-        (ingress("web", name="https"), False),
+        (ingress("web", number=80), Verdict.PASSED),
+        (ingress("web", name="http"), Verdict.PASSED),
+        (ingress("wbe", number=80), Verdict.FAILED),
+        (ingress("web", number=8080), Verdict.FAILED),
+        (ingress("web", name="https"), Verdict.FAILED),
         (
             thing("Ingress", defaultBackend={"service": {"name": "gone", "port": {"number": 80}}}),
-            False,
+            Verdict.FAILED,
         ),
         (
             thing(
                 "Ingress", defaultBackend={"resource": {"kind": "StorageBucket", "name": "pages"}}
             ),
-            True,
+            Verdict.PASSED,
         ),
     ],
 )
-def test_an_ingress_leads_somewhere(backend: dict[str, Any], ok: bool) -> None:
+def test_an_ingress_leads_somewhere(backend: dict[str, Any], verdict: Verdict) -> None:
     """To a Service of its namespace and one of its ports, by number or name; another kind of backend is its own
     controller's."""
     front = service(ports=[{"name": "http", "port": 80}])
     (result,) = conflicts.ingress_backends(inventory(services=[front], ingresses=[backend]))
-    assert result.ok is ok
+    assert result.verdict is verdict
 
 
 @pytest.mark.parametrize(
@@ -87,7 +88,7 @@ def test_each_backend_of_an_ingress_is_judged() -> None:
     )
     (result,) = conflicts.ingress_backends(served)
     assert result.code == "missing-backend-port:web:8080"
-    assert result.field == "spec.rules[0].http.paths[1].backend.service"
+    assert result.location.field == "spec.rules[0].http.paths[1].backend.service"
 
 
 def test_without_an_ingress_nothing_is_judged() -> None:
@@ -113,22 +114,23 @@ def test_two_workloads_with_one_selector_are_named() -> None:
         )
     )
     assert verdicts(results) == {
-        "Deployment shop/web": False,
-        "Deployment shop/beta": False,
-        "Deployment shop/stable": True,
-        "Deployment shop/canary": True,
+        "Deployment shop/web": Verdict.FAILED,
+        "Deployment shop/beta": Verdict.FAILED,
+        "Deployment shop/stable": Verdict.PASSED,
+        "Deployment shop/canary": Verdict.PASSED,
     }
     assert "Deployment shop/beta" in results[0].seen
 
 
 @pytest.mark.parametrize(
-    ("paused", "updated", "ok"), [(True, 1, False), (True, 3, True), (False, 1, True)]
+    ("paused", "updated", "verdict"),
+    [(True, 1, Verdict.FAILED), (True, 3, Verdict.PASSED), (False, 1, Verdict.PASSED)],
 )
-def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, ok: bool) -> None:
+def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, verdict: Verdict) -> None:
     """A Deployment that is paused with all of its replicas up to date serves one version."""
     web = workload(paused=paused)
     web.obj["status"] = {"updatedReplicas": updated}
-    assert [result.ok for result in conflicts.paused_rollouts(inventory(web))] == [ok]
+    assert [result.verdict for result in conflicts.paused_rollouts(inventory(web))] == [verdict]
 
 
 def test_an_external_name_needs_no_ports() -> None:
@@ -137,4 +139,4 @@ def test_an_external_name_needs_no_ports() -> None:
     (result,) = conflicts.ingress_backends(
         inventory(services=[front], ingresses=[ingress("web", number=443)])
     )
-    assert result.ok
+    assert result.is_passed

@@ -37,8 +37,8 @@ def test_probes_are_asked_of_the_container_behind_the_service() -> None:
                 inventory(found, services=[service(ports=[{"port": 80, "targetPort": target}])])
             )
         )
-        assert [(one.subject, one.ok) for one in seen] == [
-            ("Deployment shop/web container c0", False)
+        assert [(one.subject, one.verdict) for one in seen] == [
+            ("Deployment shop/web container c0", Verdict.FAILED)
         ]
         assert "sidecar c1" in seen[0].seen
 
@@ -53,22 +53,24 @@ def test_each_kind_of_probe_is_asked_for(absent: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("live", "ok"),
+    ("live", "verdict"),
     [
         # As of ingress-nginx's chart.
-        ({"initialDelaySeconds": 10, "failureThreshold": 5, "periodSeconds": 10}, True),
-        ({"initialDelaySeconds": 1, "failureThreshold": 3}, True),  # as of podinfo's
-        ({}, True),
-        ({"failureThreshold": 2}, False),
-        ({"initialDelaySeconds": 20, "periodSeconds": 3}, False),
+        ({"initialDelaySeconds": 10, "failureThreshold": 5, "periodSeconds": 10}, Verdict.PASSED),
+        ({"initialDelaySeconds": 1, "failureThreshold": 3}, Verdict.PASSED),  # as of podinfo's
+        ({}, Verdict.PASSED),
+        ({"failureThreshold": 2}, Verdict.FAILED),
+        ({"initialDelaySeconds": 20, "periodSeconds": 3}, Verdict.FAILED),
     ],
 )
-def test_a_patient_liveness_probe_needs_no_startup_probe(live: dict[str, Any], ok: bool) -> None:
+def test_a_patient_liveness_probe_needs_no_startup_probe(
+    live: dict[str, Any], verdict: Verdict
+) -> None:
     """A container that starts within initialDelaySeconds + failureThreshold * periodSeconds needs none
     (https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/)."""
     probes = {**ALL, "livenessProbe": {**ALL["livenessProbe"], **live}, "startupProbe": None}
     (seen,) = containers.probes(inventory(workload(pod=pod({"ports": [PORT], **probes}))))
-    assert seen.ok is ok
+    assert seen.verdict is verdict
 
 
 def test_without_a_named_port_the_named_container_counts() -> None:
@@ -91,35 +93,36 @@ def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
         spread.losses,
     )
 
-    def judged(strategy: str, **container: Any) -> list[bool | None]:
+    def judged(strategy: str, **container: Any) -> list[Verdict]:
         worker = workload(pod=pod(container), replicas=1, strategy={"type": strategy})
-        return [next(iter(rule(inventory(worker)))).ok for rule in rules]
+        return [next(iter(rule(inventory(worker)))).verdict for rule in rules]
 
-    assert judged("Recreate") == [None, None, None, None]
-    assert judged("Recreate", ports=[PORT])[:3] == [None, None, None]
-    assert judged("Recreate", ports=[{**PORT, "hostPort": 80}])[:3] == [False, False, False]
-    assert judged("RollingUpdate")[:2] == [None, None]
+    assert judged("Recreate") == [Verdict.NOT_EVALUATED] * 4
+    assert judged("Recreate", ports=[PORT])[:3] == [Verdict.NOT_EVALUATED] * 3
+    assert judged("Recreate", ports=[{**PORT, "hostPort": 80}])[:3] == [Verdict.FAILED] * 3
+    assert judged("RollingUpdate")[:2] == [Verdict.NOT_EVALUATED, Verdict.NOT_EVALUATED]
 
 
 @pytest.mark.parametrize(
-    ("change", "ok"),
+    ("change", "verdict"),
     [
-        ({}, False),
-        ({"failureThreshold": 6}, True),  # as Kubernetes documents: the same question, later
-        ({"periodSeconds": 5}, False),
-        ({"httpGet": {"path": "/other", "port": "http"}}, True),
+        ({}, Verdict.FAILED),
+        # as Kubernetes documents: the same question, later
+        ({"failureThreshold": 6}, Verdict.PASSED),
+        ({"periodSeconds": 5}, Verdict.FAILED),
+        ({"httpGet": {"path": "/other", "port": "http"}}, Verdict.PASSED),
         # The default, written out.
-        ({"httpGet": {"path": "/r", "port": "http", "scheme": "HTTP"}}, False),
-        ({"httpGet": {"path": "/r", "port": 8080}}, False),  # the same port by its number
+        ({"httpGet": {"path": "/r", "port": "http", "scheme": "HTTP"}}, Verdict.FAILED),
+        ({"httpGet": {"path": "/r", "port": 8080}}, Verdict.FAILED),  # the same port by its number
     ],
 )
-def test_liveness_and_readiness_differ(change: dict[str, Any], ok: bool) -> None:
+def test_liveness_and_readiness_differ(change: dict[str, Any], verdict: Verdict) -> None:
     """The same question at the same time is a breach; a slower one is not."""
     live = {**ALL["readinessProbe"], **change}
     probes = {"ports": [PORT], "readinessProbe": ALL["readinessProbe"], "livenessProbe": live}
-    assert [one.ok for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [
-        ok
-    ]
+    assert [
+        one.verdict for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))
+    ] == [verdict]
 
 
 def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
@@ -127,8 +130,9 @@ def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
     probe = {"tcpSocket": {"port": 8080}}
     probes = {"ports": [PORT], "readinessProbe": probe, "livenessProbe": probe}
     assert [
-        result.ok for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))
-    ] == [True]
+        result.verdict
+        for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))
+    ] == [Verdict.PASSED]
 
 
 def test_containers_without_both_probes_are_not_compared() -> None:
@@ -136,7 +140,7 @@ def test_containers_without_both_probes_are_not_compared() -> None:
     (result,) = containers.distinct_probes(
         inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]})))
     )
-    assert (result.ok, result.open) == (None, False)
+    assert result.verdict is Verdict.NOT_EVALUATED
 
 
 @pytest.mark.parametrize(
@@ -185,21 +189,31 @@ def test_a_hook_that_is_not_seen_to_wait_is_no_pass(
 
 
 @pytest.mark.parametrize(
-    ("grace", "ok"), [(None, True), (10, False), (9, False), (11, True), (0, False)]
+    ("grace", "verdict"),
+    [
+        (None, Verdict.PASSED),
+        (10, Verdict.FAILED),
+        (9, Verdict.FAILED),
+        (11, Verdict.PASSED),
+        (0, Verdict.FAILED),
+    ],
 )
-def test_grace_is_longer_than_the_hook(grace: int | None, ok: bool) -> None:
+def test_grace_is_longer_than_the_hook(grace: int | None, verdict: Verdict) -> None:
     """The default is 30 s; equal is too short, since the program has not been told to stop yet."""
     made = pod({"ports": [PORT], "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}})
     if grace is not None:
         made["terminationGracePeriodSeconds"] = grace
     assert [
-        one.ok for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))
-    ] == [ok]
+        one.verdict
+        for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))
+    ] == [verdict]
 
 
 def test_only_a_container_that_serves_must_wait() -> None:
     """Without a Service there is no request to wait for."""
-    assert [one.ok for one in containers.shutdown(inventory(workload(pod=pod({}))))] == [None]
+    assert [one.verdict for one in containers.shutdown(inventory(workload(pod=pod({}))))] == [
+        Verdict.NOT_EVALUATED
+    ]
 
 
 def test_ports_for_metrics_alone_are_no_service() -> None:
@@ -221,9 +235,16 @@ def test_ports_for_metrics_alone_are_no_service() -> None:
         containers.distinct_probes,
         partial(references.replicas, least=2),
     )
-    assert [result.ok for rule in rules for result in rule(observed)] == [None] * 4
+    assert [result.verdict for rule in rules for result in rule(observed)] == [
+        Verdict.NOT_EVALUATED
+    ] * 4
     served = inventory(worker, services=[metrics, service("web")])
-    assert [result.ok for rule in rules for result in rule(served)] == [True, False, False, False]
+    assert [result.verdict for rule in rules for result in rule(served)] == [
+        Verdict.PASSED,
+        Verdict.FAILED,
+        Verdict.FAILED,
+        Verdict.FAILED,
+    ]
 
 
 def test_resources_may_come_from_a_limit_range() -> None:
@@ -293,7 +314,8 @@ def test_the_tag_of_an_image(image: str, tag: str) -> None:
 def test_any_text_is_an_image_reference_of_some_sort(image: str) -> None:
     """No reference makes the rule raise, and only a text without tag or with latest is refused."""
     (seen,) = containers.images(inventory(workload(pod=pod({"image": image}))))
-    assert seen.ok is (containers.image_tag(image) not in {"", "latest"})
+    is_pinned = containers.image_tag(image) not in {"", "latest"}
+    assert seen.verdict is (Verdict.PASSED if is_pinned else Verdict.FAILED)
 
 
 def test_init_containers_have_images_too() -> None:
@@ -301,11 +323,11 @@ def test_init_containers_have_images_too() -> None:
     made = {**pod({"image": "a:1"}), "initContainers": [{"name": "setup", "image": "b:latest"}]}
     results = list(containers.images(inventory(workload(pod=made))))
     assert verdicts(results) == {
-        "Deployment shop/web container c0": True,
-        "Deployment shop/web container setup": False,
+        "Deployment shop/web container c0": Verdict.PASSED,
+        "Deployment shop/web container setup": Verdict.FAILED,
     }
-    assert results[1].field == "spec.template.spec.initContainers[name=setup].image"
-    assert results[1].field in results[1].remedy
+    assert results[1].location.field == "spec.template.spec.initContainers[name=setup].image"
+    assert results[1].location.field in results[1].remedy
 
 
 def test_the_remedy_for_a_single_worker_names_recreate() -> None:
@@ -314,7 +336,10 @@ def test_the_remedy_for_a_single_worker_names_recreate() -> None:
     (rolling,) = references.replicas(
         inventory(workload(pod=pod({"ports": []}), replicas=1)), 2, manifests
     )
-    assert (rolling.ok, "spec.strategy.type: Recreate" in rolling.remedy) == (False, True)
+    assert (rolling.verdict, "spec.strategy.type: Recreate" in rolling.remedy) == (
+        Verdict.FAILED,
+        True,
+    )
     (serving,) = references.replicas(inventory(workload(replicas=1), services=[service("web")]), 2)
-    assert (serving.ok, serving.code) == (False, "single-replica")
+    assert (serving.verdict, serving.code) == (Verdict.FAILED, "single-replica")
     assert ("spec.replicas: 2" in serving.remedy, "Recreate" in serving.remedy) == (True, False)

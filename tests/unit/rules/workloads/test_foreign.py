@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import budgets, references, spread, unmanaged_pods
 from pytest_k8sha.rules.workloads.inventory import _unsettled
 from tests.unit.workload_sample import budget, inventory, pods, strangers, verdicts, workload
@@ -54,7 +55,7 @@ def test_pods_are_grouped_by_their_controller() -> None:
 def test_what_is_not_judged_is_named(rule: Any) -> None:
     """The report of each rule about replicas says which pods it passed over."""
     found = inventory(workload(), budgets=[budget()], pods=strangers("Rollout", "api", "node-0"))
-    assert verdicts(rule(found))["Rollout shop/api"] is None
+    assert verdicts(rule(found))["Rollout shop/api"] is Verdict.NOT_EVALUATED
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.images import waiting
 from tests.unit.workload_sample import bad, inventory, pods, strangers, verdicts, workload
 
@@ -30,18 +31,18 @@ def test_a_pod_that_waits_for_its_image_is_reported() -> None:
         for value in ("2 of 3", "ErrImagePull", "ImagePullBackOff", "not found")
     )
     assert verdicts(waiting(found)) == {
-        "Deployment shop/web": False,
-        "Deployment shop/api": True,
-        "Deployment shop/new": None,
+        "Deployment shop/web": Verdict.FAILED,
+        "Deployment shop/api": Verdict.PASSED,
+        "Deployment shop/new": Verdict.NOT_EVALUATED,
     }
 
 
 def test_a_pod_without_a_node_asks_for_no_image() -> None:
     """Whether its image can be pulled is known once it is placed."""
     web = workload()
-    for places, ok in ((("", ""), None), (("", "node-0"), True)):
+    for places, verdict in ((("", ""), Verdict.NOT_EVALUATED), (("", "node-0"), Verdict.PASSED)):
         assert verdicts(waiting(inventory(web, pods=pods(web, *places)))) == {
-            "Deployment shop/web": ok
+            "Deployment shop/web": verdict
         }
 
 

@@ -10,6 +10,7 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import ingresses
 from pytest_k8sha.rules.workloads.ingresses import Controllers
 from pytest_k8sha.systems.ingress_nginx.ingress_controllers import Nginx
@@ -91,7 +92,8 @@ def test_how_nginx_tries_again(
 ) -> None:
     """Annotations before the ConfigMap before the defaults; a write that may be sent twice cannot be taken back."""
     seen = nginx(settings, **notes)
-    assert (seen.ok, detection.codes([seen])) == (not code, [code] if code else [])
+    assert seen.verdict is (Verdict.FAILED if code else Verdict.PASSED)
+    assert detection.codes([seen]) == ([code] if code else [])
 
 
 @pytest.mark.parametrize("flags", [[], [f"--controller-class={NGINX['controller']}"]])
@@ -112,39 +114,43 @@ def test_the_settings_of_nginx_are_those_of_its_program(flags: list[str]) -> Non
         snapshot=SimpleNamespace(list=look), resource=lambda *_: SimpleNamespace(find=find)
     )
     (seen,) = ingresses.retries([ingress("nginx")], ingresses.read(cluster))
-    assert seen.ok is False
+    assert seen.is_failed
 
 
 def test_the_global_settings_of_nginx_may_not_be_known() -> None:
     """Then an Ingress that says nothing wrong leaves it open: the ConfigMap may."""
     seen = nginx(None)
-    assert (seen.ok, seen.open) == (None, True)
+    assert seen.is_inconclusive
 
 
 def test_a_canary_has_no_retries_of_its_own() -> None:
     """ingress-nginx does not look at its other annotations."""
     seen = nginx({}, canary="true", proxy_next_upstream="off")
-    assert (seen.ok, seen.open) == (None, False)
+    assert seen.verdict is Verdict.NOT_EVALUATED
 
 
 @pytest.mark.parametrize(
-    ("retry", "ok"),
+    ("retry", "verdict"),
     [
-        ({"attempts": 3}, True),
-        ({"attempts": 1}, None),  # the first one counts
-        ({"attempts": 3, "disableRetryOnNetworkError": True, "status": ["503"]}, None),
-        ({"attempts": 3, WRITES: True, STATUS: ["500-599"]}, False),
-        ({"attempts": 3, WRITES: True}, True),  # it is only for answers with a status that is named
-        (None, None),
+        ({"attempts": 3}, Verdict.PASSED),
+        ({"attempts": 1}, Verdict.INCONCLUSIVE),  # the first one counts
+        (
+            {"attempts": 3, "disableRetryOnNetworkError": True, "status": ["503"]},
+            Verdict.INCONCLUSIVE,
+        ),
+        ({"attempts": 3, WRITES: True, STATUS: ["500-599"]}, Verdict.FAILED),
+        # it is only for answers with a status that is named
+        ({"attempts": 3, WRITES: True}, Verdict.PASSED),
+        (None, Verdict.INCONCLUSIVE),
     ],
 )
-def test_how_traefik_tries_again(retry: dict[str, Any] | None, ok: bool | None) -> None:
+def test_how_traefik_tries_again(retry: dict[str, Any] | None, verdict: Verdict) -> None:
     """By a Middleware that the Ingress names; without one it is open, as its entry point may have one. Without `status`
     only a request is sent again of which the pod has got nothing (traefik, pkg/middlewares/retry/retry.go)."""
     known = {"shop-again@kubernetescrd": {"spec": {"retry": retry} if retry else {"compress": {}}}}
     named = {MIDDLEWARES: "shop-gone@kubernetescrd, shop-again@kubernetescrd"}
     seen = judged(ingress("traefik", **named), middlewares=known)
-    assert (seen.ok, seen.open) == (ok, ok is None)
+    assert seen.verdict is verdict
 
 
 @pytest.mark.parametrize(
@@ -165,9 +171,9 @@ def test_middlewares_that_are_not_shown_hide_no_breach(error: Exception) -> None
     known = ingresses.read(SimpleNamespace(snapshot=SimpleNamespace(list=look)))  # type: ignore[arg-type]
     named = ingress("traefik", **{MIDDLEWARES: "shop-again@kubernetescrd"})
     bad = ingress("nginx", **{f"{Nginx.prefix}/proxy-next-upstream": "off"})
-    assert [(seen.ok, seen.open) for seen in ingresses.retries([named, bad], known)] == [
-        (None, True),
-        (False, False),
+    assert [seen.verdict for seen in ingresses.retries([named, bad], known)] == [
+        Verdict.INCONCLUSIVE,
+        Verdict.FAILED,
     ]
 
 
@@ -175,6 +181,6 @@ def test_other_controllers_are_not_judged() -> None:
     """It is unknown where they have their retries; and where there is no Ingress the rule is not evaluated."""
     for of in ("other", "gone"):
         seen = judged(ingress(of))
-        assert (seen.ok, seen.open) == (None, False)
+        assert seen.verdict is Verdict.NOT_EVALUATED
     with pytest.raises(NotEvaluated, match="no Ingress"):
         list(ingresses.retries([], Controllers(KINDS)))

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.clusters.kube.selectors import selects
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.rules.workloads import (
@@ -88,8 +89,8 @@ def test_the_components_of_one_owner_are_separate_workloads() -> None:
     running = pods_below(brokers, "node-0", "node-0", container="kafka")
     running += pods_below(quorum, "node-1", "node-2", container="zookeeper")
     results = verdicts(spread.placement(cluster(top, brokers, quorum, pods=running)))
-    assert results["Kafka shop/bus (kafka) over nodes"] is False
-    assert results["Kafka shop/bus (zookeeper) over nodes"] is True
+    assert results["Kafka shop/bus (kafka) over nodes"] is Verdict.FAILED
+    assert results["Kafka shop/bus (zookeeper) over nodes"] is Verdict.PASSED
 
 
 def test_pods_that_end_are_no_workload() -> None:
@@ -99,7 +100,7 @@ def test_pods_that_end_are_no_workload() -> None:
         resource("Job", "night"), "node-0"
     )
     assert verdicts(references.replicas(cluster(flow, pods=running), 2)) == {
-        "Workflow shop/build": None
+        "Workflow shop/build": Verdict.NOT_EVALUATED
     }
 
 
@@ -107,7 +108,7 @@ def test_a_service_that_owns_pods_is_no_workload() -> None:
     """A virtual cluster gives all its pods this owner. They are named as skipped."""
     owner = resource("Service", "virtual") | {"apiVersion": "v1"}
     assert verdicts(references.replicas(cluster(pods=pods_below(owner, "node-0")), 2)) == {
-        "Service shop/virtual": None
+        "Service shop/virtual": Verdict.NOT_EVALUATED
     }
 
 
@@ -129,7 +130,7 @@ def test_any_kind_with_a_template_is_checked_by_it(kind: str) -> None:
     assert [result.remedy for result in bad(references.replicas(read, 3))] == [
         "set spec.replicas: 3"
     ]
-    assert verdicts(budgets.rollout(read)) == {f"{kind} shop/web": None}
+    assert verdicts(budgets.rollout(read)) == {f"{kind} shop/web": Verdict.NOT_EVALUATED}
 
 
 def test_one_deployment_for_each_replica_is_one_workload() -> None:
@@ -188,14 +189,14 @@ def test_a_budget_that_also_selects_a_job_cannot_be_counted(
 
 
 @pytest.mark.parametrize(
-    ("kind", "label", "ok"),
+    ("kind", "label", "verdict"),
     [
-        ("PodDisruptionBudget", {"upgrading": "true"}, None),
-        ("PodDisruptionBudget", {"rolle": "replica"}, False),
-        ("Service", {"role": "primary"}, False),
+        ("PodDisruptionBudget", {"upgrading": "true"}, Verdict.NOT_EVALUATED),
+        ("PodDisruptionBudget", {"rolle": "replica"}, Verdict.FAILED),
+        ("Service", {"role": "primary"}, Verdict.FAILED),
     ],
 )
-def test_a_selector_for_a_later_label(kind: str, label: Object, ok: bool | None) -> None:
+def test_a_selector_for_a_later_label(kind: str, label: Object, verdict: Verdict) -> None:
     """A misspelt label and a Service without its primary still fail."""
     web = workload()
     running = pods(web, "node-0", "node-1", "node-2")
@@ -205,8 +206,8 @@ def test_a_selector_for_a_later_label(kind: str, label: Object, ok: bool | None)
     if kind != "Service":
         lists = {"budgets": [thing(kind, selector={"matchLabels": selector})]}
     assert [
-        result.ok for result in references.selectors(inventory(web, pods=running, **lists))
-    ] == [ok]
+        result.verdict for result in references.selectors(inventory(web, pods=running, **lists))
+    ] == [verdict]
 
 
 def with_running(template: list[Object], running: list[Object], **lists: Any) -> Inventory:
@@ -225,13 +226,13 @@ def test_a_gateway_is_checked_as_its_pods_have_it() -> None:
         "readinessProbe": {"tcpSocket": {"port": 1}},
     }
     for rule in (containers.images, containers.resources, containers.probes):
-        assert [r.ok for r in rule(with_running([proxy], [completed], services=[service()]))] == [
-            True
-        ]
         assert [
-            r.ok
+            r.verdict for r in rule(with_running([proxy], [completed], services=[service()]))
+        ] == [Verdict.PASSED]
+        assert [
+            r.verdict
             for r in rule(inventory(workload(pod={"containers": [proxy]}), services=[service()]))
-        ] == [None]
+        ] == [Verdict.NOT_EVALUATED]
 
 
 def test_an_injected_sidecar_is_checked() -> None:
@@ -284,12 +285,12 @@ def test_keda_is_configured_in_its_scaled_object(minimum: int | None) -> None:
         *objects, workloads=(web,), autoscalers=[owned(scaler, source)], services=[service()]
     )
     results = [*references.replicas(read, 2), *references.autoscalers(read, real=False)]
-    assert [result.ok for result in results] == {
-        0: [None, True],
-        1: [False, False],
-        None: [None, None],
+    assert [result.verdict for result in results] == {
+        0: [Verdict.NOT_EVALUATED, Verdict.PASSED],
+        1: [Verdict.FAILED, Verdict.FAILED],
+        None: [Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE],
     }[minimum]
-    assert all(result.open for result in results) is (minimum is None)
+    assert all(result.is_inconclusive for result in results) is (minimum is None)
     for result in bad([*results, *scale_down.dips(read)]):
         assert "ScaledObject queue" in result.remedy
 
@@ -299,7 +300,7 @@ def test_a_knative_revision_has_its_own_minimum() -> None:
     web = workload(replicas=1)
     web.obj["metadata"]["labels"] = {"serving.knative.dev/revision": "web-1"}
     assert verdicts(references.replicas(inventory(web, services=[service()]), 2)) == {
-        str(web): None
+        str(web): Verdict.NOT_EVALUATED
     }
     web.obj["metadata"]["annotations"] = {"autoscaling.knative.dev/min-scale": "1"}
     assert (
@@ -388,7 +389,7 @@ def test_without_nodes_the_room_for_an_update_is_unknown() -> None:
     [result] = budgets.rollout(
         inventory(workload(pod={"containers": [MAIN], **anti_affinity(ZONE)}), nodes=[])
     )
-    assert (result.ok, result.open) == (None, True)
+    assert result.is_inconclusive
 
 
 def linted(folder: Path, *objects: Object) -> set[str]:

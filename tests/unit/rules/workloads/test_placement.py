@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from importlib import import_module
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import node_autoscalers, node_lifecycle, spread
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.systems.cluster_autoscaler import node_autoscalers as cluster_autoscaler
@@ -51,7 +53,7 @@ def outcome(results: Any) -> str:
         "failed"
         if bad(listed)
         else "inconclusive"
-        if any(result.open for result in listed)
+        if any(result.is_inconclusive for result in listed)
         else "passed"
     )
 
@@ -296,7 +298,10 @@ def database(
 def test_replicated_volumes_are_named_and_do_not_fail(key: str, labeled: bool) -> None:
     """Zonal volumes allow another node and local volumes do not; neither allows another zone."""
     results = list(spread.replaceable(database([0, 1, 2], key, labeled=labeled)))
-    assert [result.ok for result in results] == [True if key == ZONE else None, None]
+    assert [result.verdict for result in results] == [
+        Verdict.PASSED if key == ZONE else Verdict.NOT_EVALUATED,
+        Verdict.NOT_EVALUATED,
+    ]
     assert all(f"disk-{index}" in results[1].seen for index in range(3))
 
 
@@ -472,18 +477,18 @@ def test_forbidden_node_pools_are_neither_pass_nor_failure() -> None:
 @pytest.mark.parametrize(
     ("pool", "expected"),
     [
-        (node_pool(), [False]),
-        (node_pool(terminationGracePeriod="1h"), [None]),
+        (node_pool(), [Verdict.FAILED]),
+        (node_pool(terminationGracePeriod="1h"), [Verdict.NOT_EVALUATED]),
         (
             node_pool(
                 spec={"disruption": {"budgets": [{"nodes": "0"}]}}, terminationGracePeriod="1h"
             ),
-            [None, None],
+            [Verdict.NOT_EVALUATED, Verdict.NOT_EVALUATED],
         ),
     ],
 )
 def test_do_not_disrupt_blocks_the_drain_of_karpenter(
-    pool: Object, expected: list[bool | None]
+    pool: Object, expected: list[Verdict]
 ) -> None:
     """It fails without a terminationGracePeriod, and is named with one. A disruption budget of 0 is named too."""
     web, three = workload(), nodes()
@@ -491,7 +496,7 @@ def test_do_not_disrupt_blocks_the_drain_of_karpenter(
     running = pods(web, "node-0")
     running[0]["metadata"]["annotations"] = {karpenter.DO_NOT_DISRUPT: "true"}
     subject = having(inventory(web, nodes=three, pods=running), pool)
-    assert [result.ok for result in node_autoscalers.disruption_blockers(subject)] == expected
+    assert [result.verdict for result in node_autoscalers.disruption_blockers(subject)] == expected
 
 
 @pytest.mark.parametrize(
@@ -526,7 +531,8 @@ def test_a_node_in_transition(
 
 @pytest.mark.parametrize("module", [karpenter, cluster_autoscaler])
 def test_the_documented_names_are_those_in_use(module: Any) -> None:
-    """Each label, taint and annotation in assumptions.yaml is a constant of the module."""
+    """Each label, taint and annotation in assumptions.yaml is a constant of the module or its package."""
     system = systems.load(module.__name__.split(".")[-2].replace("_", "-"))
+    constants = vars(import_module(module.__package__)) | vars(module)
     for name in system.assumed.keys() - {"limits"}:
-        assert getattr(module, name.upper()) == system[name]
+        assert constants[name.upper()] == system[name]

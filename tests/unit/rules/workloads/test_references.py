@@ -9,6 +9,7 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import references
 from pytest_k8sha.rules.workloads.model import require
 from tests import detection
@@ -35,9 +36,9 @@ def test_replicas_count_at_an_autoscalers_minimum() -> None:
         services=[service(), service("a", "a")],
     )
     assert verdicts(references.replicas(found, 2)) == {
-        "Deployment shop/web": False,
-        "Deployment shop/a": False,
-        "Deployment shop/b": None,
+        "Deployment shop/web": Verdict.FAILED,
+        "Deployment shop/a": Verdict.FAILED,
+        "Deployment shop/b": Verdict.NOT_EVALUATED,
     }
     assert "minReplicas: 2" in bad(references.replicas(found, 2))[0].remedy
 
@@ -48,21 +49,25 @@ def test_a_daemon_set_has_no_replicas() -> None:
 
 
 @pytest.mark.parametrize(
-    ("ports", "replicas", "spec", "passes"),
+    ("ports", "replicas", "spec", "verdict"),
     [
-        pytest.param([8700], 1, {}, False, id="another port"),
-        pytest.param([8700], 1, {"ports": [{"port": 8080}]}, False, id="default target"),
-        pytest.param([8700, 8080], 1, {}, True, id="a canary"),
-        pytest.param([], 1, {}, True, id="no declared port"),
-        pytest.param([8700], 0, {}, True, id="scaled to 0"),
-        pytest.param([8700], 1, {"clusterIP": "None"}, True, id="headless"),
+        pytest.param([8700], 1, {}, Verdict.FAILED, id="another port"),
+        pytest.param([8700], 1, {"ports": [{"port": 8080}]}, Verdict.FAILED, id="default target"),
+        pytest.param([8700, 8080], 1, {}, Verdict.PASSED, id="a canary"),
+        pytest.param([], 1, {}, Verdict.PASSED, id="no declared port"),
+        pytest.param([8700], 0, {}, Verdict.PASSED, id="scaled to 0"),
+        pytest.param([8700], 1, {"clusterIP": "None"}, Verdict.PASSED, id="headless"),
         pytest.param(
-            [8700], 1, {"ports": [{"port": 80, "targetPort": "http"}]}, True, id="named target"
+            [8700],
+            1,
+            {"ports": [{"port": 80, "targetPort": "http"}]},
+            Verdict.PASSED,
+            id="named target",
         ),
     ],
 )
 def test_a_service_selects_no_workload_without_its_port(
-    ports: list[int], replicas: int, spec: dict[str, Any], passes: bool
+    ports: list[int], replicas: int, spec: dict[str, Any], verdict: Verdict
 ) -> None:
     """A second workload with the same label gets connections to a numeric port, whether it has that port or not."""
     pod = {
@@ -73,7 +78,7 @@ def test_a_service_selects_no_workload_without_its_port(
         workload("dashboard", replicas=replicas, labels={"app": "web"}, pod=pod),
         services=[service(**{"ports": [{"port": 80, "targetPort": 8080}], **spec})],
     )
-    assert verdicts(references.selectors(found)) == {"Service shop/web": passes}
+    assert verdicts(references.selectors(found)) == {"Service shop/web": verdict}
 
 
 def test_a_service_finds_pods_and_ports() -> None:
@@ -90,11 +95,11 @@ def test_a_service_finds_pods_and_ports() -> None:
     )
     seen = list(references.selectors(found))
     assert verdicts(seen) == {
-        "Service shop/web": True,
-        "Service shop/slip": False,
-        "Service shop/port": False,
-        "Service shop/external": None,
-        "Service shop/manual": None,
+        "Service shop/web": Verdict.PASSED,
+        "Service shop/slip": Verdict.FAILED,
+        "Service shop/port": Verdict.FAILED,
+        "Service shop/external": Verdict.NOT_EVALUATED,
+        "Service shop/manual": Verdict.NOT_EVALUATED,
     }
     assert detection.codes(seen) == ["selects-no-pod", "unknown-target-port:web"]
     assert "app=web" in bad(seen)[0].seen
@@ -111,7 +116,7 @@ def test_a_service_may_select_pods_of_something_else() -> None:
 def test_a_budget_finds_pods() -> None:
     """A budget that selects nothing is told apart from one that does."""
     found = inventory(workload(), budgets=[budget(), budget("slip", "wbe")])
-    assert list(verdicts(references.selectors(found)).values()) == [True, False]
+    assert list(verdicts(references.selectors(found)).values()) == [Verdict.PASSED, Verdict.FAILED]
 
 
 @pytest.mark.parametrize(
@@ -130,7 +135,8 @@ def test_the_service_of_a_stateful_set(
     """It must be named, exist, be headless, and select the pods; each failure is told apart."""
     found = inventory(workload("db", kind="StatefulSet", serviceName=name), services=services)
     (seen,) = references.stateful_services(found)
-    assert (seen.ok, detection.codes([seen])) == (not code, [code] if code else [])
+    assert seen.verdict is (Verdict.FAILED if code else Verdict.PASSED)
+    assert detection.codes([seen]) == ([code] if code else [])
 
 
 REQUESTS = {"containers": [{"name": "web", "resources": {"requests": {"cpu": "1"}}}]}
@@ -197,21 +203,22 @@ def test_what_an_autoscaler_needs(
     (seen,) = references.autoscalers(
         inventory(workload(pod=pod), autoscalers=[scaler(**given)], services=[service()]), real=True
     )
-    assert (seen.ok, detection.codes([seen])) == (not code, [f"autoscaler:{code}"] if code else [])
+    assert seen.verdict is (Verdict.FAILED if code else Verdict.PASSED)
+    assert detection.codes([seen]) == ([f"autoscaler:{code}"] if code else [])
     assert value in seen.seen
 
 
 @pytest.mark.parametrize(
-    ("reason", "seconds", "real", "ok"),
+    ("reason", "seconds", "real", "verdict"),
     [
-        ("FailedGetResourceMetric", 3600, True, False),
-        ("FailedGetResourceMetric", 3600, False, True),  # simulated pods have no metrics
-        ("FailedGetResourceMetric", 10, True, None),
-        ("ScalingDisabled", 3600, True, True),  # its target is scaled to 0
+        ("FailedGetResourceMetric", 3600, True, Verdict.FAILED),
+        ("FailedGetResourceMetric", 3600, False, Verdict.PASSED),  # simulated pods have no metrics
+        ("FailedGetResourceMetric", 10, True, Verdict.INCONCLUSIVE),
+        ("ScalingDisabled", 3600, True, Verdict.PASSED),  # its target is scaled to 0
     ],
 )
 def test_an_autoscaler_that_cannot_measure(
-    reason: str, seconds: int, real: bool, ok: bool | None
+    reason: str, seconds: int, real: bool, verdict: Verdict
 ) -> None:
     """Its own status says so: a breach where pods really run, and open while the first metrics may be on their way."""
     since = (clock.wall() - timedelta(seconds=seconds)).isoformat()
@@ -228,8 +235,8 @@ def test_an_autoscaler_that_cannot_measure(
     (seen,) = references.autoscalers(
         inventory(workload(pod=REQUESTS), autoscalers=[blind]), real=real
     )
-    assert (seen.ok, seen.open) == (ok, ok is None)
-    assert ok or "FailedGetResourceMetric: no metrics returned" in seen.seen
+    assert seen.verdict is verdict
+    assert seen.is_passed or "FailedGetResourceMetric: no metrics returned" in seen.seen
 
 
 @pytest.mark.parametrize("real", [True, False])
@@ -249,7 +256,7 @@ def test_an_autoscaler_whose_foreign_target_is_not_there(real: bool) -> None:
     (seen,) = references.autoscalers(
         inventory(workload(pod=REQUESTS), autoscalers=[lost]), real=real
     )
-    assert (seen.ok, seen.code) == (False, "autoscaler:not-able-to-scale")
+    assert (seen.verdict, seen.code) == (Verdict.FAILED, "autoscaler:not-able-to-scale")
     assert "FailedGetScale" in seen.seen
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import scale_down
 from tests.unit.workload_sample import inventory, thing
 
@@ -56,16 +57,16 @@ def test_what_is_left_after_a_minute(down: dict[str, Any] | None, left: int) -> 
     """Window and policies count together, as the controller has them; a default one keeps all."""
     (seen,) = scale_down.dips(inventory(autoscalers=[scaler(2, 20, down)]))
     assert f" {left} of 20 " in seen.seen
-    assert seen.ok is (left >= 10)
+    assert seen.verdict is (Verdict.PASSED if left >= 10 else Verdict.FAILED)
 
 
-@pytest.mark.parametrize(("least", "ok"), [(4, False), (5, True)])
-def test_a_high_minimum_is_enough(least: int, ok: bool) -> None:
+@pytest.mark.parametrize(("least", "verdict"), [(4, Verdict.FAILED), (5, Verdict.PASSED)])
+def test_a_high_minimum_is_enough(least: int, verdict: Verdict) -> None:
     """An autoscaler that never has less than half cannot lose more, however quickly it goes."""
     (seen,) = scale_down.dips(
         inventory(autoscalers=[scaler(least, 9, {"stabilizationWindowSeconds": 0})])
     )
-    assert seen.ok is ok
+    assert seen.verdict is verdict
 
 
 def test_without_an_autoscaler_nothing_is_judged() -> None:

@@ -46,20 +46,25 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
 
 
 @pytest.mark.parametrize(
-    ("pod", "nodes_ok", "zones_ok", "code"),
+    ("pod", "over_nodes", "over_zones", "code"),
     [
-        ({}, False, False, "missing-spread-constraint"),
-        ({"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]}, True, True, ""),
+        ({}, Verdict.FAILED, Verdict.FAILED, "missing-spread-constraint"),
+        (
+            {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]},
+            Verdict.PASSED,
+            Verdict.PASSED,
+            "",
+        ),
         (
             {"topologySpreadConstraints": [constraint(HOST)]},
-            True,
-            False,
+            Verdict.PASSED,
+            Verdict.FAILED,
             "missing-spread-constraint",
         ),
         (
             {"topologySpreadConstraints": [constraint(HOST, whenUnsatisfiable="ScheduleAnyway")]},
-            False,
-            False,
+            Verdict.FAILED,
+            Verdict.FAILED,
             "spread-not-enforced",
         ),
         (
@@ -69,8 +74,8 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
                     constraint(ZONE, maxSkew=3),
                 ]
             },
-            False,
-            False,
+            Verdict.FAILED,
+            Verdict.FAILED,
             "spread-not-enforced",
         ),
         (
@@ -80,57 +85,69 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
                     constraint(ZONE, maxSkew=2),
                 ]
             },
-            True,
-            True,
+            Verdict.PASSED,
+            Verdict.PASSED,
             "",
         ),
-        ({"affinity": anti(ZONE)}, True, True, ""),
+        ({"affinity": anti(ZONE)}, Verdict.PASSED, Verdict.PASSED, ""),
         (
             {"topologySpreadConstraints": [constraint(HOST, labelSelector=OTHERS)]},
-            False,
-            False,
+            Verdict.FAILED,
+            Verdict.FAILED,
             "spread-selector-mismatch",
         ),
         (
             {"topologySpreadConstraints": [constraint(HOST, labelSelector=None)]},
-            False,
-            False,
+            Verdict.FAILED,
+            Verdict.FAILED,
             "spread-selector-mismatch",
         ),
-        ({"affinity": anti(HOST)}, True, False, "missing-spread-constraint"),
-        ({"affinity": anti(HOST, "preferred")}, False, False, "spread-not-enforced"),
-        ({"affinity": anti(ZONE, selector=OTHERS)}, False, False, "spread-selector-mismatch"),
+        ({"affinity": anti(HOST)}, Verdict.PASSED, Verdict.FAILED, "missing-spread-constraint"),
+        (
+            {"affinity": anti(HOST, "preferred")},
+            Verdict.FAILED,
+            Verdict.FAILED,
+            "spread-not-enforced",
+        ),
+        (
+            {"affinity": anti(ZONE, selector=OTHERS)},
+            Verdict.FAILED,
+            Verdict.FAILED,
+            "spread-selector-mismatch",
+        ),
     ],
 )
 def test_only_a_binding_wish_about_its_own_pods_counts(
-    pod: dict[str, Any], nodes_ok: bool, zones_ok: bool, code: str
+    pod: dict[str, Any], over_nodes: Verdict, over_zones: Verdict, code: str
 ) -> None:
     """ScheduleAnyway, preferred, a skew of all three and a selector that misses are no promise; each is told apart."""
     seen = list(spread.spread_constraints(inventory(workload(pod=pod), nodes=nodes(9))))
-    assert [one.ok for one in seen] == [nodes_ok, zones_ok]
+    assert [one.verdict for one in seen] == [over_nodes, over_zones]
     assert not code or code in [one.code.partition(":")[0] for one in bad(seen)]
 
 
-@pytest.mark.parametrize(("places", "ok"), [((0, 1, 2), None), ((0, 3, 6), False)])
+@pytest.mark.parametrize(
+    ("places", "verdict"), [((0, 1, 2), Verdict.NOT_EVALUATED), ((0, 3, 6), Verdict.FAILED)]
+)
 def test_required_over_nodes_and_preferred_over_zones(
-    places: tuple[int, ...], ok: bool | None
+    places: tuple[int, ...], verdict: Verdict
 ) -> None:
     """That is a note while the replicas run in several zones, and a failure over zones alone once they do not."""
     affinity = anti(HOST)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
     web = workload(pod={"affinity": {"podAntiAffinity": affinity}})
     found = inventory(web, nodes=nodes(9), pods=pods(web, *(f"node-{place}" for place in places)))
-    assert [one.ok for one in spread.spread_constraints(found)] == [True, ok]
+    assert [one.verdict for one in spread.spread_constraints(found)] == [Verdict.PASSED, verdict]
 
 
 @pytest.mark.parametrize(
     ("key", "values", "expected"),
     [
-        (ZONE, ["zone-0", "zone-1"], [True, True]),
-        (HOST, ["node-0", "node-3"], [True, False]),
-        (ZONE, ["zone-0", "zone-0"], [False, False]),
+        (ZONE, ["zone-0", "zone-1"], [Verdict.PASSED, Verdict.PASSED]),
+        (HOST, ["node-0", "node-3"], [Verdict.PASSED, Verdict.FAILED]),
+        (ZONE, ["zone-0", "zone-0"], [Verdict.FAILED, Verdict.FAILED]),
     ],
 )
-def test_volumes_keep_replicas_apart(key: str, values: list[str], expected: list[bool]) -> None:
+def test_volumes_keep_replicas_apart(key: str, values: list[str], expected: list[Verdict]) -> None:
     """Replicas whose volumes are in two zones, or on two nodes, cannot share one."""
     db = workload(kind="StatefulSet", replicas=2)
     running, objects = pods(db, "node-0", "node-3"), []
@@ -142,13 +159,17 @@ def test_volumes_keep_replicas_apart(key: str, values: list[str], expected: list
         objects += [claim, volume | {"metadata": {"name": f"disk-{index}"}}]
     found = inventory(db, nodes=nodes(6), pods=running)
     found.objects = lambda _, kind: [obj for obj in objects if obj["kind"] == kind]
-    assert [one.ok for one in spread.spread_constraints(found)] == expected
+    assert [one.verdict for one in spread.spread_constraints(found)] == expected
 
 
 def test_one_zone_is_no_matter_of_zones() -> None:
     """On a cluster with one zone the rule about zones does not apply; one replica has nothing to spread."""
     found = inventory(workload(), workload("one", replicas=1), nodes=nodes(3, zones=1))
-    assert list(verdicts(spread.spread_constraints(found)).values()) == [False, None, None]
+    assert list(verdicts(spread.spread_constraints(found)).values()) == [
+        Verdict.FAILED,
+        Verdict.NOT_EVALUATED,
+        Verdict.NOT_EVALUATED,
+    ]
 
 
 def test_a_lost_zone_must_not_count_as_empty() -> None:
@@ -156,20 +177,24 @@ def test_a_lost_zone_must_not_count_as_empty() -> None:
     keep = constraint(ZONE)
     del keep["nodeTaintsPolicy"]
     soft = {**keep, "whenUnsatisfiable": "ScheduleAnyway"}
-    for constraints, ok in (([keep], False), ([soft], True), ([constraint(ZONE)], True)):
+    for constraints, verdict in (
+        ([keep], Verdict.FAILED),
+        ([soft], Verdict.PASSED),
+        ([constraint(ZONE)], Verdict.PASSED),
+    ):
         seen = list(
             spread.replaceable(inventory(workload(pod={"topologySpreadConstraints": constraints})))
         )
-        assert [one.ok for one in seen] == [ok]
+        assert [one.verdict for one in seen] == [verdict]
 
 
 def test_required_anti_affinity_needs_one_place_more() -> None:
     """Three replicas on three nodes cannot be replaced; on four they can."""
     found = workload(pod={"affinity": anti(HOST)})
-    assert [one.ok for one in spread.replaceable(inventory(found))] == [False]
-    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))] == [
-        True
-    ]
+    assert [one.verdict for one in spread.replaceable(inventory(found))] == [Verdict.FAILED]
+    assert [
+        one.verdict for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))
+    ] == [Verdict.PASSED]
 
 
 def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
@@ -178,14 +203,18 @@ def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
     made, four = workload(pod={"affinity": anti(HOST)}), nodes(4, zones=4)
     four[3]["spec"] = {"taints": [{"key": CONTROL_PLANE, "effect": "NoSchedule"}]}
     tolerations = [{"key": CONTROL_PLANE, "operator": "Exists"}]
-    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four))] == [False]
+    assert [one.verdict for one in spread.replaceable(inventory(made, nodes=four))] == [
+        Verdict.FAILED
+    ]
     tolerant = workload(pod={"affinity": anti(HOST), "tolerations": tolerations})
-    assert [one.ok for one in spread.replaceable(inventory(tolerant, nodes=four))] == [True]
+    assert [one.verdict for one in spread.replaceable(inventory(tolerant, nodes=four))] == [
+        Verdict.PASSED
+    ]
     admitted = pods(made, "node-0")
     admitted[0]["spec"]["tolerations"] = tolerations
-    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))] == [
-        True
-    ]
+    assert [
+        one.verdict for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))
+    ] == [Verdict.PASSED]
 
 
 def test_placement_counts_ready_pods_where_they_are() -> None:
@@ -195,10 +224,10 @@ def test_placement_counts_ready_pods_where_they_are() -> None:
     found = inventory(web, api, pods=[*together, *pods(api, "node-1", "node-2")])
     seen = verdicts(spread.placement(found))
     assert seen == {
-        "Deployment shop/web over nodes": False,
-        "Deployment shop/web over zones": False,
-        "Deployment shop/api over nodes": True,
-        "Deployment shop/api over zones": True,
+        "Deployment shop/web over nodes": Verdict.FAILED,
+        "Deployment shop/web over zones": Verdict.FAILED,
+        "Deployment shop/api over nodes": Verdict.PASSED,
+        "Deployment shop/api over zones": Verdict.PASSED,
     }
 
 
@@ -233,7 +262,7 @@ def test_a_cordoned_node_is_still_in_its_zone() -> None:
     """Two replicas in one zone stay that when one of their nodes takes no pods any more."""
     web, four = workload(replicas=2), nodes(4, zones=2)
     found = inventory(web, nodes=four[1:], resting=four[:1], pods=pods(web, "node-0", "node-2"))
-    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
+    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is Verdict.FAILED
     assert [one.subject for one in bad(spread.losses(found))] == [
         "Deployment shop/web without zone zone-0"
     ]
@@ -243,7 +272,7 @@ def test_a_zone_that_is_down_is_still_a_zone() -> None:
     """While one of two zones takes no pods, all replicas are in the other one: that is a breach, not one zone less."""
     web, four = workload(replicas=2), nodes(4, zones=2)
     found = inventory(web, nodes=four[::2], resting=four[1::2], pods=pods(web, "node-0", "node-2"))
-    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
+    assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is Verdict.FAILED
     assert [one.subject for one in bad(spread.losses(found))] == [
         "Deployment shop/web without zone zone-0"
     ]
@@ -252,23 +281,24 @@ def test_a_zone_that_is_down_is_still_a_zone() -> None:
 @pytest.mark.parametrize(
     ("places", "over", "without"),
     [
-        (("node-0", "node-3"), None, None),  # node-3 may be in zone-0
-        (("node-0", "node-1", "node-3"), True, True),
-        (("node-3", "node-3"), None, None),
+        # node-3 may be in zone-0
+        (("node-0", "node-3"), Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE),
+        (("node-0", "node-1", "node-3"), Verdict.PASSED, Verdict.PASSED),
+        (("node-3", "node-3"), Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE),
     ],
 )
 def test_a_node_without_a_zone_is_no_zone_of_its_own(
-    places: tuple[str, ...], over: bool | None, without: bool | None
+    places: tuple[str, ...], over: Verdict, without: Verdict
 ) -> None:
     """Where the verdict hangs on a pod whose zone is unknown, the subject is open, which is no pass of the check."""
     web, four = workload(replicas=len(places)), nodes(4)
     del four[3]["metadata"]["labels"][ZONE]
     found = inventory(web, nodes=four, pods=pods(web, *places))
-    for seen, ok in (
+    for seen, verdict in (
         (list(spread.placement(found))[1], over),
         (list(spread.losses(found))[1], without),
     ):
-        assert seen.ok is ok
+        assert seen.verdict is verdict
         judge = Judge()
         judge.add([seen])
-        assert judge.conclude()[0] is (Verdict.PASSED if ok else Verdict.INCONCLUSIVE)
+        assert judge.conclude()[0] is verdict

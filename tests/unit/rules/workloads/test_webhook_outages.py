@@ -83,7 +83,7 @@ def findings(
     results = [
         result
         for result in webhook_configuration.results(cluster, namespaces)
-        if result.ok is False or result.open
+        if result.is_failed or result.is_inconclusive
     ]
     return [
         f"{result.subject.split()[1].partition('/')[0]} {result.code or '?'}" for result in results

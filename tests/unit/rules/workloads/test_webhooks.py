@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads.webhooks import Hook, judged, read
 from tests.unit.workload_sample import pods, service, workload
 
@@ -27,47 +28,53 @@ def hook(*places: str, home: dict[str, str] | None = None, **webhook: Any) -> Ho
     return Hook("gate", body, tuple(pods(WEB, *places)), space, service())
 
 
-def verdicts(one: Hook) -> list[bool | None]:
-    return [seen.ok for seen in judged([one])]
+def verdicts(one: Hook) -> list[Verdict]:
+    return [seen.verdict for seen in judged([one])]
 
 
 def test_two_pods_on_two_nodes_answer() -> None:
     """Two pods on one node are lost with it; the default of failurePolicy is to fail."""
     elsewhere = {"namespaceSelector": {"matchLabels": {"judged": "yes"}}}
-    assert verdicts(hook("node-0", "node-1", **elsewhere)) == [True, True]
-    assert verdicts(hook("node-0", "node-0", **elsewhere)) == [False, True]
-    assert verdicts(hook(**elsewhere)) == [False, True]
+    assert verdicts(hook("node-0", "node-1", **elsewhere)) == [Verdict.PASSED, Verdict.PASSED]
+    assert verdicts(hook("node-0", "node-0", **elsewhere)) == [Verdict.FAILED, Verdict.PASSED]
+    assert verdicts(hook(**elsewhere)) == [Verdict.FAILED, Verdict.PASSED]
 
 
 def test_one_that_fails_open_is_no_subject() -> None:
     """No request waits for it."""
-    assert verdicts(hook(failurePolicy="Ignore")) == [None]
+    assert verdicts(hook(failurePolicy="Ignore")) == [Verdict.NOT_EVALUATED]
 
 
 def test_a_webhook_may_shut_itself_out() -> None:
     """By rule, namespace and object: only one that a new pod of its own comes before does."""
     two = ("node-0", "node-1")
-    assert verdicts(hook(*two)) == [True, False]
+    assert verdicts(hook(*two)) == [Verdict.PASSED, Verdict.FAILED]
     assert (
         verdicts(
             hook(*two, rules=[{"apiGroups": ["apps"], "resources": ["*"], "operations": ["*"]}])
         )
-        == [True] * 2
+        == [Verdict.PASSED] * 2
     )
     assert (
         verdicts(
             hook(*two, rules=[{"apiGroups": ["*"], "resources": ["*/*"], "operations": ["*"]}])
         )[1]
-        is False
+        is Verdict.FAILED
     )
     named = {
         "matchExpressions": [
             {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["shop"]}
         ]
     }
-    assert verdicts(hook(*two, namespaceSelector=named)) == [True, True]
-    assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "other"}})) == [True, True]
-    assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "web"}})) == [True, False]
+    assert verdicts(hook(*two, namespaceSelector=named)) == [Verdict.PASSED, Verdict.PASSED]
+    assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "other"}})) == [
+        Verdict.PASSED,
+        Verdict.PASSED,
+    ]
+    assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "web"}})) == [
+        Verdict.PASSED,
+        Verdict.FAILED,
+    ]
 
 
 def test_one_webhook_may_keep_the_pods_of_another_out() -> None:

@@ -18,6 +18,7 @@ from cryptography import x509
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.tls_handshake import Certificate
 from pytest_k8sha.suites.availability import ingress_certificates
 from pytest_k8sha.suites.availability.ingress_certificates import CertificateSources, TlsHost
@@ -100,28 +101,28 @@ UNREAD = Inconclusive("Secret web cannot be read")
 
 
 @pytest.mark.parametrize(
-    ("held", "shown", "ok", "says"),
+    ("held", "shown", "verdict", "says"),
     [
-        (GOOD, None, True, "31 days"),
-        (LATE, None, False, "20 days"),
-        (certificate(-0.5, "a.example"), None, False, "expired"),
-        (OTHER, None, False, "b.example"),
-        ("there is no Secret web", None, False, "there is no Secret web"),
-        (UNREAD, None, None, "cannot be read"),
-        (UNREAD, GOOD, True, "31 days"),  # no Secret is read for what anybody is shown
-        (GOOD, LATE, False, "20 days"),
-        (GOOD, OTHER, None, "192.0.2.1"),
-        (OTHER, OTHER, False, "b.example"),
-        (UNREAD, OTHER, None, "cannot be read"),
+        (GOOD, None, Verdict.PASSED, "31 days"),
+        (LATE, None, Verdict.FAILED, "20 days"),
+        (certificate(-0.5, "a.example"), None, Verdict.FAILED, "expired"),
+        (OTHER, None, Verdict.FAILED, "b.example"),
+        ("there is no Secret web", None, Verdict.FAILED, "there is no Secret web"),
+        (UNREAD, None, Verdict.INCONCLUSIVE, "cannot be read"),
+        (UNREAD, GOOD, Verdict.PASSED, "31 days"),  # no Secret is read for what anybody is shown
+        (GOOD, LATE, Verdict.FAILED, "20 days"),
+        (GOOD, OTHER, Verdict.INCONCLUSIVE, "192.0.2.1"),
+        (OTHER, OTHER, Verdict.FAILED, "b.example"),
+        (UNREAD, OTHER, Verdict.INCONCLUSIVE, "cannot be read"),
     ],
 )
 def test_what_users_are_shown_counts(
-    held: Any, shown: Certificate | None, ok: bool | None, says: str
+    held: Any, shown: Certificate | None, verdict: Verdict, says: str
 ) -> None:
     """The Secret tells where no server shows a certificate for the host; where the two differ, it is open which one is
     served."""
     seen = judged(held, shown)
-    assert (seen.ok, seen.open) == (ok, ok is None)
+    assert seen.verdict is verdict
     assert says in seen.seen
 
 
@@ -133,11 +134,11 @@ def test_a_secret_that_the_controller_may_not_serve_is_not_judged(
     """An ALB has its certificate from elsewhere; what it shows counts as any controller's does."""
     for shown in (None, OTHER):
         seen = judged(held, shown, controller=controller)
-        assert (seen.ok, seen.open) == (None, True)
+        assert seen.is_inconclusive
         assert "is not known to take its certificate from the Secret" in seen.seen
-    assert [judged(held, shown, controller=controller).ok for shown in (GOOD, LATE)] == [
-        True,
-        False,
+    assert [judged(held, shown, controller=controller).verdict for shown in (GOOD, LATE)] == [
+        Verdict.PASSED,
+        Verdict.FAILED,
     ]
 
 
@@ -158,12 +159,12 @@ def test_the_controller_is_that_of_the_class(shown: bool, monkeypatch: pytest.Mo
     secrets = SimpleNamespace(find=lambda *_: None)
     cluster: Any = SimpleNamespace(snapshot=SimpleNamespace(list=look), resource=lambda *_: secrets)
     (seen,) = ingress_certificates.judge_hosts(cluster, [one], 1.0)
-    assert (seen.ok, seen.open) == ((False, False) if shown else (None, True))
+    assert seen.verdict is (Verdict.FAILED if shown else Verdict.INCONCLUSIVE)
 
 
 def test_a_controllers_own_certificate_proves_nothing() -> None:
     """To who asks for no host it shows that, whatever became of the Secret."""
-    assert judged("there is no Secret web", GOOD, host="").ok is False
+    assert judged("there is no Secret web", GOOD, host="").is_failed
 
 
 def order(ready: bool, since: timedelta, **status: Any) -> dict[str, Any]:
@@ -173,47 +174,57 @@ def order(ready: bool, since: timedelta, **status: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("held", "since", "ok"),
-    [(GOOD, 2.0, False), (GOOD, 0.5, None), (LATE, 0.5, False), (UNREAD, 2.0, None)],
+    ("held", "since", "verdict"),
+    [
+        (GOOD, 2.0, Verdict.FAILED),
+        (GOOD, 0.5, Verdict.INCONCLUSIVE),
+        (LATE, 0.5, Verdict.FAILED),
+        (UNREAD, 2.0, Verdict.INCONCLUSIVE),
+    ],
 )
-def test_what_cert_manager_cannot_make(held: Any, since: float, ok: bool | None) -> None:
+def test_what_cert_manager_cannot_make(held: Any, since: float, verdict: Verdict) -> None:
     """Its word is told whatever else was seen; what is not Ready for an hour is a breach by itself."""
     seen = judged(held, order=order(ready=False, since=timedelta(hours=since)))
-    assert (seen.ok, seen.open) == (ok, ok is None)
+    assert seen.verdict is verdict
     assert all(value in seen.seen for value in ("Certificate shop/web", "the issuer says no"))
 
 
 @pytest.mark.parametrize(
-    ("due", "ends", "ok"),
+    ("due", "ends", "verdict"),
     [
-        (5.0, 20.0, True),
-        (-0.01, 20.0, True),  # it is being made
-        (-1.0, 20.0, False),  # nobody made it
-        (5.0, 80.0, False),  # another certificate is renewed, and this one shown
+        (5.0, 20.0, Verdict.PASSED),
+        (-0.01, 20.0, Verdict.PASSED),  # it is being made
+        (-1.0, 20.0, Verdict.FAILED),  # nobody made it
+        (5.0, 80.0, Verdict.FAILED),  # another certificate is renewed, and this one shown
     ],
 )
-def test_a_short_certificate_may_be_renewed_in_time(due: float, ends: float, ok: bool) -> None:
+def test_a_short_certificate_may_be_renewed_in_time(
+    due: float, ends: float, verdict: Verdict
+) -> None:
     """One of 45 days is never valid for a month for long; what counts is that it is not overdue."""
     status = {"renewalTime": NOW + timedelta(days=due), "notAfter": NOW + timedelta(days=ends)}
     timestamps = {
         name: moment.isoformat().replace("+00:00", "Z") for name, moment in status.items()
     }
-    assert judged(LATE, order=order(ready=True, since=timedelta(days=9), **timestamps)).ok is ok
+    assert (
+        judged(LATE, order=order(ready=True, since=timedelta(days=9), **timestamps)).verdict
+        is verdict
+    )
 
 
 @pytest.mark.parametrize(
-    ("names", "ends", "ready", "ok"),
+    ("names", "ends", "ready", "verdict"),
     [
-        (["*.example"], 20.0, True, True),
-        (["*.example"], 20.0, False, False),
-        (["*.example"], 21.0, True, False),  # what it made is not what users see
-        (["b.example"], 20.0, True, False),
-        ([], 20.0, True, False),
+        (["*.example"], 20.0, True, Verdict.PASSED),
+        (["*.example"], 20.0, False, Verdict.FAILED),
+        (["*.example"], 21.0, True, Verdict.FAILED),  # what it made is not what users see
+        (["b.example"], 20.0, True, Verdict.FAILED),
+        ([], 20.0, True, Verdict.FAILED),
     ],
 )
 @pytest.mark.parametrize("controller", ["k8s.io/ingress-nginx", "ingress.k8s.aws/alb"])
 def test_an_order_is_known_by_what_it_made(
-    names: list[str], ends: float, ready: bool, ok: bool, controller: str
+    names: list[str], ends: float, ready: bool, verdict: Verdict, controller: str
 ) -> None:
     """The Secret of a wildcard is copied from elsewhere, or is the controller's own: no order is for the Ingress's."""
     status = {"renewalTime": NOW + timedelta(days=5), "notAfter": NOW + timedelta(days=ends)}
@@ -222,14 +233,17 @@ def test_an_order_is_known_by_what_it_made(
     )
     made["spec"]["dnsNames"] = names
     wildcard = certificate(20, "*.example", "b.example")
-    assert judged(UNREAD, wildcard, made, controller=controller, key=("certs", "wildcard")).ok is ok
+    assert (
+        judged(UNREAD, wildcard, made, controller=controller, key=("certs", "wildcard")).verdict
+        is verdict
+    )
 
 
 def test_a_certificate_for_an_unserved_secret_says_nothing() -> None:
     """Users of an ALB do not see what cert-manager could not make."""
     failed = order(ready=False, since=timedelta(days=9))
-    assert judged(UNREAD, GOOD, failed, controller="ingress.k8s.aws/alb").ok is True
-    assert judged(UNREAD, None, failed, controller="ingress.k8s.aws/alb").open
+    assert judged(UNREAD, GOOD, failed, controller="ingress.k8s.aws/alb").is_passed
+    assert judged(UNREAD, None, failed, controller="ingress.k8s.aws/alb").is_inconclusive
 
 
 def test_a_secret_that_is_not_shown_leaves_it_open() -> None:

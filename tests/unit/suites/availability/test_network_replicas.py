@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network import changes
 from pytest_k8sha.rules.tenancy.network.agnhost import Lane
@@ -16,10 +17,9 @@ from pytest_k8sha.rules.tenancy.network.changes import ADDRESSES, ENFORCED, LIFT
 from pytest_k8sha.rules.workloads.network_components import NetworkComponent, Replicas
 from pytest_k8sha.suites.availability.network_replica_loss import judge_steps
 from pytest_k8sha.suites.availability.network_replicas import evaluate
-from pytest_k8sha.systems.cilium.flow_relays import FLOW_RELAYS
-from pytest_k8sha.systems.cilium.network_components import NETWORK_COMPONENTS
+from pytest_k8sha.systems.cilium.flow_relays import HUBBLE_RELAY
+from pytest_k8sha.systems.cilium.network_components import OPERATOR
 
-OPERATOR, RELAY = NETWORK_COMPONENTS[0], FLOW_RELAYS[0]
 OPEN, DENIED, DOWN = (True, True), (False, True), (False, False)
 
 
@@ -32,22 +32,22 @@ def pod(node: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("component", "nodes", "size", "expected"),
     [
-        (OPERATOR, "ab", 3, (True, "")),
-        (OPERATOR, "abC", 3, (True, "")),
-        (OPERATOR, "aB", 3, (False, "replicas-not-ready")),
-        (OPERATOR, "a", 3, (False, "few-replicas")),
-        (OPERATOR, "", 1, (False, "few-replicas")),
-        (OPERATOR, "aa", 3, (False, "replicas-share-node")),
-        (OPERATOR, "aB", 1, (None, "")),
-        (RELAY, "a", 3, (True, "")),
-        (RELAY, "A", 3, (False, "replicas-not-ready")),
+        (OPERATOR, "ab", 3, (Verdict.PASSED, "")),
+        (OPERATOR, "abC", 3, (Verdict.PASSED, "")),
+        (OPERATOR, "aB", 3, (Verdict.FAILED, "replicas-not-ready")),
+        (OPERATOR, "a", 3, (Verdict.FAILED, "few-replicas")),
+        (OPERATOR, "", 1, (Verdict.FAILED, "few-replicas")),
+        (OPERATOR, "aa", 3, (Verdict.FAILED, "replicas-share-node")),
+        (OPERATOR, "aB", 1, (Verdict.NOT_EVALUATED, "")),
+        (HUBBLE_RELAY, "a", 3, (Verdict.PASSED, "")),
+        (HUBBLE_RELAY, "A", 3, (Verdict.FAILED, "replicas-not-ready")),
     ],
 )
 def test_replicas(
-    component: NetworkComponent, nodes: str, size: int, expected: tuple[bool | None, str]
+    component: NetworkComponent, nodes: str, size: int, expected: tuple[Verdict, str]
 ) -> None:
     result = evaluate(Replicas(component, "net", [*map(pod, nodes)]), size)
-    assert (result.ok, result.code) == expected
+    assert (result.verdict, result.code) == expected
 
 
 def wait_for_denial(monkeypatch: pytest.MonkeyPatch, *rounds: tuple[bool, bool] | None) -> Step:

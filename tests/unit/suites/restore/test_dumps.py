@@ -13,12 +13,11 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest
+from pytest_k8sha.disaster_recovery.backup.databases.dump_files import Latest, largest
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import backup_cronjobs, dumps
 from pytest_k8sha.suites.restore.dumps import Trial
-from pytest_k8sha.systems.postgres import scratch
 from pytest_k8sha.systems.postgres.tables import Table
 from tests import detection
 
@@ -310,7 +309,7 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
 def test_a_dump_of_any_database_must_not_be_empty(listed: str, path: str, size: int) -> None:
     """By the largest file that the last run left: an old one does not hide that the new one holds nothing, nor what is
     written beside it. What is not empty is not passed either."""
-    found = scratch.largest(listed)
+    found = largest(listed)
     assert (found.path, found.size) == (path, size)
     judge = Judge()
     dumps.check_newest_dump(judge, PLAN, found)

@@ -22,6 +22,7 @@ from pytest_k8sha.suites.tenancy import (
     limits,
     podsecurity,
     quota,
+    quota_priorities,
     services,
     storage,
 )
@@ -196,7 +197,7 @@ def test_each_namespace_is_asked() -> None:
         limits.judge_claims,
         quota.judge_compute,
         quota.judge_objects,
-        quota.judge_priorities,
+        quota_priorities.judge_priorities,
         storage.judge_named_volumes,
     ],
 )
@@ -226,7 +227,7 @@ def test_a_class_that_needs_a_quota_of_its_own_is_refused_without_one() -> None:
     one.cluster.resource = lambda _, kind: SimpleNamespace(
         list=lambda *_: classes if kind == "PriorityClass" else [], create=create
     )
-    quota.judge_priorities(judge := Judge(), one.cluster, [one])
+    quota_priorities.judge_priorities(judge := Judge(), one.cluster, [one])
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
 

@@ -59,7 +59,7 @@ def three(*, learners: int = 0, count: int = 3) -> list[etcd.Look]:
 
 
 def bad(found: list[etcd.Look], judge: object) -> list[str]:
-    return [f"{one.subject}: {one.seen}" for one in judge(found) if one.ok is False]  # type: ignore[operator]
+    return [f"{one.subject}: {one.seen}" for one in judge(found) if one.is_failed]  # type: ignore[operator]
 
 
 def test_three_that_agree_are_well() -> None:
@@ -84,7 +84,11 @@ def test_one_that_disagrees_is_named(change: dict[str, object], value: str) -> N
     (result,) = (
         one for one in member_checks.judge_members(found) if one.subject == "etcd member 2 at c2"
     )
-    assert (result.ok, result.code, value in result.seen) == (False, "member-unhealthy", True)
+    assert (result.verdict, result.code, value in result.seen) == (
+        Verdict.FAILED,
+        "member-unhealthy",
+        True,
+    )
 
 
 def test_silence_and_another_list_are_reported() -> None:
@@ -136,9 +140,9 @@ def test_unreadable_alarms_are_open() -> None:
     found = three()
     for one in found:
         one.alarms, one.problem = None, "etcdserver: request timed out"
-    assert [(one.ok, one.open) for one in member_checks.judge_space(found)] == [(None, True)] * 3
+    assert [one.verdict for one in member_checks.judge_space(found)] == [Verdict.INCONCLUSIVE] * 3
     found[1].alarms = []
-    assert [one.ok for one in member_checks.judge_space(found)] == [True] * 3
+    assert [one.verdict for one in member_checks.judge_space(found)] == [Verdict.PASSED] * 3
 
 
 def certificate(begins: timedelta, ends: timedelta) -> Answer:

@@ -68,7 +68,7 @@ def codes(*objects: Object, forbidden: str = "") -> list[str]:
     """The codes of the failed results, and ``?`` for each inconclusive one."""
     results = list(routes.references(view(*objects, forbidden=forbidden)))
     assert results
-    return [result.code or "?" for result in results if result.ok is False or result.open]
+    return [result.code or "?" for result in results if result.is_failed or result.is_inconclusive]
 
 
 NOT_ALLOWED, NO_GRANT = "route-not-allowed:infra/edge", "missing-reference-grant:bank/web"

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 from pytest_k8sha.rules.workloads.resource_checks import resource_rule_of
@@ -97,8 +98,8 @@ def test_the_replica_label_is_that_of_prometheus() -> None:
 def test_the_errors_are_found_on_a_cluster_too() -> None:
     inventory = Inventory(workloads=[Workload(workload("query --store=a:1"))])
     inventory.objects = lambda *_: []
-    assert [(result.ok, result.code) for result in templates(inventory, [])] == [
-        (False, "removed-flag")
+    assert [(result.verdict, result.code) for result in templates(inventory, [])] == [
+        (Verdict.FAILED, "removed-flag")
     ]
 
 

@@ -27,6 +27,7 @@ from pytest_k8sha.systems.velero import backup_checks as velero
 from pytest_k8sha.systems.velero import expected, hooks, modifiers, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
 from pytest_k8sha.systems.velero.archive import Stored, read
+from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection
 from tests.unit.velero_backups import CLAIM, DAY, rules, stored, wanted
 
@@ -221,11 +222,9 @@ def keep(
     return place / f"{name}.tar.gz"
 
 
-def planned(folder: Path, namespaces: list[str], backup: str = "") -> plan.VeleroPlan:
+def planned(folder: Path, namespaces: list[str], backup: str = "") -> VeleroPlan:
     store = {"name": "s", "folder": folder / "store"}
-    return plan.VeleroPlan.model_validate(
-        {"store": store, "namespaces": namespaces, "backup": backup}
-    )
+    return VeleroPlan.model_validate({"store": store, "namespaces": namespaces, "backup": backup})
 
 
 def test_the_newest_backup_of_the_namespaces_is_read(tmp_path: Path) -> None:

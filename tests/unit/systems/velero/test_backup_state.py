@@ -133,10 +133,12 @@ def test_cloudnativepg(
 ) -> None:
     """A plugin leaves the times in the Cluster's status stale, and a running backup sets its condition to False."""
     results = cnpg_backups.results(cluster, schedules, backups)
-    words = {True: "passed", None: "skipped"}
-    assert [
-        r.code if r.ok is False else "inconclusive" if r.open else words[r.ok] for r in results
-    ] == expected
+    words = {
+        Verdict.PASSED: "passed",
+        Verdict.INCONCLUSIVE: "inconclusive",
+        Verdict.NOT_EVALUATED: "skipped",
+    }
+    assert [r.code if r.is_failed else words[r.verdict] for r in results] == expected
 
 
 @pytest.mark.parametrize(

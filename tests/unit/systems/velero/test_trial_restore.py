@@ -14,12 +14,12 @@ from ci.generators import systems
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Impact, Verdict
-from pytest_k8sha.disaster_recovery.backup import plan
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.backup.volumes.file_digests import Entry, Tree
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.velero import expected, external_effects, server, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
+from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests.unit.velero_backups import BINDING, CLAIM, RECLAIM, rules, stored, wanted
 
 
@@ -215,7 +215,7 @@ def test_what_was_saved_of_a_volume(entry: dict[str, Any] | None, verdict: Verdi
     claim = {**CLAIM, "spec": {"volumeName": "pvc-1"}}
     backup = stored(claim)
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **entry}] if entry else []
-    given = plan.VeleroPlan.model_validate(
+    given = VeleroPlan.model_validate(
         {"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"]}
     )
     judge = Judge()
