@@ -173,7 +173,7 @@ class Experiment:
         *,
         steady: Callable[[], Observation] | None = None,
         abort: Callable[[], Observation] | None = None,
-        hand: Callable[[], Observation] | None = None,
+        hand: Callable[[], Observation | None] | None = None,
         tell: Callable[[Phase], None] | None = None,
         folder: Path | None = None,
         within: Experiment | ClusterLock | None = None,
@@ -319,10 +319,10 @@ class Experiment:
     def _check_abort(self) -> None:
         """Raises `Aborted` after a manual abort, or if the abort condition is true or has no data."""
         self._check_manual_abort()
-        if self._abort is None:
+        condition = None if self._abort is None else self._abort()
+        if condition is None:
             return
 
-        condition = self._abort()
         if condition.holds is None:
             raise self._aborted(f"no data: {condition.seen}")
         if condition.holds is not False:
@@ -333,7 +333,7 @@ class Experiment:
             return
 
         request = self._manual_abort()
-        if request.holds is True:
+        if request is not None and request.holds is True:
             raise self._aborted(request.seen)
 
     def _aborted(self, why: str) -> Aborted:

@@ -74,6 +74,12 @@ def test_what_would_be_ended_at_once_is_not_begun(
     assert engine.calls == []
 
 
+def test_a_manual_abort_that_returns_nothing_does_not_abort() -> None:
+    engine, live = experiment(hand=lambda: None)
+    live.run()
+    assert engine.calls == ["inject", "recover"]
+
+
 def test_a_hand_ends_it_at_any_time() -> None:
     """Before the fault nothing is made, and nothing is waited for; later the fault is taken back."""
     pressed = Observation(holds=True, seen="it was asked for by hand")
