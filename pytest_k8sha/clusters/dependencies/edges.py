@@ -6,7 +6,11 @@ from dataclasses import dataclass
 from typing import Literal
 
 Source = Literal["environment", "arguments", "configmap", "route", "observed"]
-Need = Literal["", "required", "optional", "fallback"]
+Need = Literal["", "required", "optional", "fallback", "blocking"]
+"""How a caller depends on a call. It survives the errors of a ``blocking`` call, but not its hang."""
+
+BLOCKING_LABEL = "optional, but blocks when it hangs"
+"""The need ``blocking``, as users read it."""
 
 
 @dataclass(frozen=True, order=True)
