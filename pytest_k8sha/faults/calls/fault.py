@@ -33,10 +33,40 @@ _HTTP_TO_GRPC = {400: 13, 401: 16, 403: 7, 404: 12, 429: 14, 502: 14, 503: 14, 5
 
 NAME = r"(?:[a-z]+/)?[a-z0-9][a-z0-9.-]*"
 TARGET = rf"(?:{NAME}|\[[0-9a-f:]+\])(?::[1-9][0-9]{{0,4}})?"
-_LINE = re.compile(rf"\s*({NAME})\s*->\s*({TARGET})\s+(refuse|hang|delay|status)(?:\s+(\S+))?\s*")
-_FORMS = tuple(
-    f"CALLER -> TARGET {action}" for action in ("refuse", "hang", "delay 2s", "status 503")
+
+ACTIONS = ("refuse", "hang", "delay", "status", "drop-response")
+_ACTION = "|".join(ACTIONS)
+_LINE = re.compile(
+    rf"(?P<caller>{NAME}) ?-> ?(?P<target>{TARGET})"
+    r"(?: (?P<operation>\S+(?: /\S*)?))??"
+    r"(?: (?P<onwards>from )?call (?P<nth>[0-9]{1,9}))??"
+    rf" (?P<action>{_ACTION})(?: (?P<value>\S+))?"
 )
+_FORMS = (
+    "CALLER -> TARGET [OPERATION] [call N | from call N] ACTION",
+    "where ACTION is refuse",
+    "hang",
+    "delay 2s",
+    "status 503",
+    "drop-response",
+    "drop-response hang",
+)
+
+_PATH = r"(?:/(?:\*|[^\s/*{}]*))+"
+_GRPC_SERVICE = r"[A-Za-z_][\w.]*"
+_METHOD = r"[A-Za-z_]\w*"
+_OPERATION = re.compile(
+    rf"(?:[A-Z]+ )?{_PATH}|{_GRPC_SERVICE}/(?:{_METHOD}|\*)|{_METHOD}", re.ASCII
+)
+_OPERATION_FORMS = (
+    "POST /orders/*/ship",
+    "/ship",
+    "POST",
+    "package.Service/Method",
+    "Service/Method",
+    "Method",
+)
+_KEYWORDS = {*ACTIONS, "call", "from"}
 
 
 class Dependency(NamedTuple):
@@ -53,14 +83,34 @@ class Dependency(NamedTuple):
 class CallFault:
     """A fault on the calls of one dependency, written as ``cart -> redis delay 2s``.
 
-    ``value`` is the duration of a delay, or the status. Raises `UsageError` if it does not fit the action.
+    Raises `UsageError` if its fields do not fit together.
     """
 
     dependency: Dependency
     action: str
     value: str = ""
+    """The duration of a delay, the status, or ``hang`` for a dropped response without a reset."""
+    operation: str = ""
+    """Limits the fault to an HTTP method, a path, both, or a gRPC method."""
+    nth: int = 0
+    """Limits the fault to this matching call of each pod, counted from 1."""
+    onwards: bool = False
+    """Whether the calls after the ``nth`` are affected too."""
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "operation", _normalize_operation(self.operation))
+        self._validate_value()
+
+        if self.nth < 0 or (self.onwards and not self.nth):
+            raise UsageError("calls are counted from 1", value=self.nth)
+
+    def _validate_value(self) -> None:
+        if self.action == "drop-response" and self.value not in {"", "hang"}:
+            raise UsageError(
+                "unknown value for `drop-response`",
+                value=str(self),
+                allowed=["drop-response", "drop-response hang"],
+            )
         if self.action == "delay" and not self.seconds:
             raise UsageError("a delay needs a duration, such as 2s or 500ms", value=str(self))
         if (
@@ -76,13 +126,38 @@ class CallFault:
 
     @classmethod
     def parse(cls, line: str) -> CallFault:
-        match = _LINE.fullmatch(str(line))
+        """Returns the fault that a line describes. Raises `UsageError` if it is not valid."""
+        words = str(line).split()
+        match = _LINE.fullmatch(" ".join(words))
         if not match:
             raise UsageError("this is not a fault on a call", value=line, allowed=_FORMS)
-        return cls(Dependency(match[1], match[2]), match[3], match[4] or "")
+
+        nth = int(match["nth"] or 0)
+        if match["nth"] and not nth:
+            raise UsageError("calls are counted from 1", value=line)
+
+        return cls(
+            Dependency(match["caller"], match["target"]),
+            match["action"],
+            match["value"] or "",
+            match["operation"] or "",
+            nth,
+            onwards=bool(match["onwards"]),
+        )
 
     def __str__(self) -> str:
-        return f"{self.dependency} {self.action} {self.value}".rstrip()
+        parts = [str(self.dependency), self.operation]
+        if self.onwards:
+            parts.append("from")
+        if self.nth:
+            parts.append(f"call {self.nth}")
+        parts += [self.action, self.value]
+        return " ".join(filter(None, parts))
+
+    @property
+    def hangs(self) -> bool:
+        """Whether the client hears nothing until it gives up."""
+        return "hang" in {self.action, self.value}
 
     @property
     def seconds(self) -> float:
@@ -95,6 +170,23 @@ class CallFault:
             return 200, GRPC_STATUSES.index(self.value) + 1
         status = int(self.value) if self.action == "status" else 0
         return status, _HTTP_TO_GRPC.get(status, 2)
+
+
+def _normalize_operation(text: str) -> str:
+    """Returns an operation without its query string, and with ``*`` for each ``{name}``."""
+    if not text:
+        return ""
+
+    without_query = text.partition("?")[0]
+    operation = re.sub(r"\{[\w-]*\}", "*", without_query)
+    if operation in _KEYWORDS or not _OPERATION.fullmatch(operation):
+        raise UsageError(
+            "this is not an HTTP method, a path or a gRPC method",
+            value=without_query,
+            allowed=_OPERATION_FORMS,
+            remedy="write an HTTP method in capitals, and `*` only for a whole path segment",
+        )
+    return operation
 
 
 @dataclass(frozen=True)
@@ -110,6 +202,10 @@ class Call:
     fault: str = ""
     connection: int = 0
     pod: str = ""
+    operation: str = ""
+    """Such as ``GET /orders/*`` or ``shop.Cart/Add``. Empty for plain TCP and TLS."""
+    status: int = 0
+    """The HTTP status, or its equivalent for gRPC, also of a dropped response. 0 if there is none."""
 
     @property
     def waited(self) -> float:
