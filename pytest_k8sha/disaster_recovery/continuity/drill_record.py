@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from datetime import date, datetime
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Any, ClassVar, Literal
 
@@ -51,13 +51,41 @@ class Entry(_Model):
 
 
 class People(_Model):
-    """The roles of a drill. These and `Step.answered_by` are the only fields for names of people."""
+    """The roles of a drill. Only these, `Step.answered_by` and `DrillFinding.owner` hold names of people."""
 
     operator: str = ""
     witness: str = ""
     approver: str = ""
     owner: str = ""
     participants: tuple[str, ...] = ()
+
+
+class DrillFinding(_Model):
+    """Something to fix. ``subject`` is the same in each run that has the same finding."""
+
+    subject: str
+    text: str
+    severity: Literal["low", "medium", "high", "critical"] = "medium"
+    remedy: str = ""
+    owner: str = ""
+    due: date | None = None
+    title: str = ""
+    """What is to be done, without measurements. If it is empty, ``text`` is the title."""
+    step: str = ""
+    """For a finding that a person raised, the id of the manual step. Such a finding does not affect the verdict."""
+
+
+class InputFile(_Model):
+    """A file that a drill read. A relative ``path`` starts at the folder of the drill file.
+
+    ``sha256`` is the digest of a ``plain`` file's bytes, or of a ``masked`` file's text without its secrets. A
+    ``secret`` or ``unreadable`` file has none.
+    """
+
+    path: str
+    purpose: str = ""
+    sha256: str = ""
+    kind: Literal["plain", "masked", "secret", "unreadable"] = "plain"
 
 
 class Step(Entry):
@@ -82,6 +110,7 @@ class Step(Entry):
     answered_by: str = ""
     answered_at: AwareDatetime | None = None
     details: dict[str, Any] = {}
+    findings: tuple[DrillFinding, ...] = ()
 
 
 class Objective(Entry):
@@ -96,6 +125,23 @@ class Objective(Entry):
     hi: float | None = None
     verdict: Verdict = Verdict.NOT_EVALUATED
     method: str = ""
+    source: str = ""
+    """What set the limit: ``bia`` or ``drill``. Empty in records of earlier releases."""
+    source_file: str = ""
+    bia_limit: float | None = None
+
+    @property
+    def origin(self) -> str:
+        """Where the limit comes from, as a phrase for a report."""
+        if not self.source:
+            return "unknown (not recorded)"
+        if self.source == "bia":
+            return f"the business impact analysis {self.source_file}"
+
+        origin = f"the drill file {self.source_file}"
+        if self.bia_limit is None:
+            return origin
+        return f"{origin} (the business impact analysis allows {self.bia_limit:.10g} {self.unit})"
 
     @property
     def measured(self) -> Interval | None:
@@ -128,6 +174,19 @@ class Plan(Entry):
     retention: str = ""
     objectives: tuple[Objective, ...] = ()
     steps: tuple[Step, ...] = ()
+    inputs: tuple[InputFile, ...] | None = None
+    """The other files that the drill read. None in records of earlier releases, where they are unknown."""
+    held_on: date | None = None
+    """For a tabletop that was recorded afterwards, the day on which it was held."""
+    held_for: float | None = None
+    """How many seconds that tabletop took, if its file says so."""
+
+    @property
+    def is_discussion(self) -> bool:
+        """Whether it is a tabletop that only asks questions, and so neither measures nor changes anything."""
+        if self.type != "tabletop" or self.objectives or self.clusters:
+            return False
+        return all(step.kind == "manual" for step in self.steps)
 
 
 class Event(Entry):
@@ -140,17 +199,8 @@ class Event(Entry):
     step: str = ""
     fault: str = ""
     """For ``service back``, the name of the fault that began the outage."""
-
-
-class DrillFinding(_Model):
-    """Something to fix. ``subject`` is the same in each run that has the same finding."""
-
-    subject: str
-    text: str
-    severity: Literal["low", "medium", "high", "critical"] = "medium"
-    remedy: str = ""
-    owner: str = ""
-    due: date | None = None
+    after_removal: bool | None = None
+    """For ``service back``, whether the drill had to remove the fault first. None in records of earlier releases."""
 
 
 class Attachment(_Model):
@@ -249,6 +299,8 @@ class DrillResult:
     """One run of a drill. Planned steps and objectives that were not reached are listed as not evaluated.
 
     ``clusters`` and ``checks`` are the data of the ``cluster`` and ``result`` lines written during the drill.
+    For a tabletop that was recorded afterwards, ``started`` is the start of the day (UTC) on which it was held, and
+    ``recorded_afterwards`` is when its record was written.
     """
 
     id: str
@@ -262,6 +314,60 @@ class DrillResult:
     clusters: dict[str, dict[str, Any]] = field(default_factory=dict)
     checks: list[dict[str, Any]] = field(default_factory=list)
     records: list[hash_chain.RecordFile] = field(default_factory=list)
+    recorded_afterwards: datetime | None = None
+
+    @classmethod
+    def start(cls, drill_id: str, plan: Plan, written: datetime) -> DrillResult:
+        """Returns the result of a drill whose record begins at the time ``written``."""
+        # Whatever a record claims, a measurement has the date on which it was recorded.
+        if plan.held_on is None or not plan.is_discussion:
+            return cls(drill_id, plan, written)
+
+        held = datetime.combine(plan.held_on, datetime.min.time(), UTC)
+        if held > written + timedelta(days=1):  # in the future in every time zone
+            return cls(drill_id, plan, written)
+
+        return cls(drill_id, plan, held, recorded_afterwards=written)
+
+    @property
+    def duration(self) -> float | None:
+        """How many seconds the drill took, or None if that is unknown."""
+        if self.recorded_afterwards:
+            return self.plan.held_for
+        if self.ended is None:
+            return None
+        return (self.ended - self.started).total_seconds()
+
+    @property
+    def participants(self) -> list[str]:
+        """The participants that the drill file lists, and everyone else without a role who answered a question."""
+        people = self.plan.people
+        participants = list(people.participants)
+        roles = [people.operator, people.witness, people.approver, people.owner]
+
+        for step in self.steps.values():
+            is_known = any(same_person(step.answered_by, name) for name in roles + participants)
+            if step.answered_by and not is_known:
+                participants.append(step.answered_by)
+        return participants
+
+    @property
+    def back_after_removal(self) -> list[Event]:
+        """The ``service back`` events of the outages that lasted until the drill removed the fault."""
+        rto = self.objectives.get("rto")
+        is_unbounded = rto is not None and rto.lo is not None and rto.hi is None
+
+        events = []
+        is_removed = False
+        for event in self.timeline:
+            if event.kind in {"fault", "fault removed"}:
+                is_removed = event.kind == "fault removed"
+            elif event.kind == "service back":
+                # In a record of an earlier release, only the order of the events shows it.
+                is_implied = event.after_removal is None and is_removed and is_unbounded
+                if event.after_removal or is_implied:
+                    events.append(event)
+        return events
 
     @property
     def intact(self) -> bool:
@@ -306,6 +412,11 @@ class DrillResult:
             case End():
                 self.end = entry
                 self.ended = time
+
+
+def same_person(name: str, other: str) -> bool:
+    """Returns whether two names are equal apart from case and spacing."""
+    return name.casefold().split() == other.casefold().split()
 
 
 def line_data(drill: str, entry: Entry) -> dict[str, Any]:
@@ -374,7 +485,7 @@ def _add(
 
     drill_id = str(data.get("drill"))
     if isinstance(entry, Plan):
-        drills.setdefault(drill_id, DrillResult(drill_id, entry, time))
+        drills.setdefault(drill_id, DrillResult.start(drill_id, entry, time))
     if drill_id not in drills:
         problem = f"{location}: the start of the drill is missing"
         raise UsageError(problem, value=drill_id, remedy="pass all records of the drill")

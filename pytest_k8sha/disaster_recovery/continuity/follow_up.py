@@ -138,7 +138,7 @@ class _Tracker:
             data["improvements"].append(_quoted({"id": id_, **_improvement(drill, finding)}))
 
         self._reload()
-        self.lines[id_] = f"opened {id_} in {document.path}: {finding.text}"
+        self.lines[id_] = f"opened {id_} in {document.path}: {finding.title or finding.text}"
 
     def close(self, entry: Improvement, history: History) -> bool:
         """Closes an improvement if the records prove it, and returns whether it did. Also adds the record to one that
@@ -209,10 +209,14 @@ class _Tracker:
 
 def _improvement(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
     """Returns the improvement for a finding."""
+    description = finding.remedy
+    if finding.title:
+        description = ". Remedy: ".join(filter(None, [finding.text, finding.remedy]))
+
     return {
-        "title": finding.text,
+        "title": finding.title or finding.text,
         "source": f"drill {drill.plan.name} of {drill.started.date()}",
-        "description": finding.remedy,
+        "description": description,
         "priority": finding.severity,
         "status": "open",
         "assignee": finding.owner or drill.plan.people.owner,
@@ -232,7 +236,7 @@ def _verify_by(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
             steps.append(step.name)
 
     objective = drill.objectives.get(finding.subject)
-    return {
+    criteria: dict[str, Any] = {
         "drill": drill.plan.name,
         "finding": finding.subject,
         "clusters": list(drill.plan.clusters),
@@ -241,6 +245,10 @@ def _verify_by(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
         "steps": steps,
         "after": drill.started.isoformat(),
     }
+    # A drill passes despite a finding that a person raised, so passing again does not show that it was fixed.
+    if finding.step:
+        criteria["only_if_listed"] = True
+    return criteria
 
 
 def _quoted(value: Any) -> Any:

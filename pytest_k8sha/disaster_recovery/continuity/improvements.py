@@ -64,6 +64,9 @@ class Criteria(Part):
     after: Time | None = Field(
         default=None, description="only later runs count (default: the end of created_at)"
     )
+    only_if_listed: bool = Field(
+        default=False, description="only a drill that lists the improvement under `verifies` counts"
+    )
 
 
 class Verification(Entry):

@@ -39,6 +39,11 @@ def of(improvement: Improvement, history: History) -> Proof:
         return _by_check(criteria, _earliest(improvement, criteria), history)
 
     drills = [drill for drill in history.drills if concerns(drill, improvement)]
+    if criteria.only_if_listed:
+        drills = [drill for drill in drills if improvement.id in drill.plan.verifies]
+        if not drills:
+            raise Inconclusive("no drill has run that lists it under `verifies`")
+
     if not drills and not criteria.drill:
         raise Inconclusive(
             "it names no drill or check under `verify_by`, and no drill lists it under `verifies`"
