@@ -2,30 +2,31 @@
 
 from __future__ import annotations
 
-import os
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from pytest_k8sha.core import clock, commands
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault
-from pytest_k8sha.plugin.item_state import Case, case_of, is_search
+from pytest_k8sha.plugin.invariants import invariants_of
+from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case, case_of, is_search
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.findings import Findings, Problem
-    from pytest_k8sha.faults.calls.search import Faults
+    from pytest_k8sha.faults.calls.findings import Findings
+    from pytest_k8sha.faults.calls.runner import ProxiedTest
+    from pytest_k8sha.faults.calls.runs import Faults, Run
     from pytest_k8sha.plugin.running_test import ClusterInTest
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
-SECTION = "fault search"
+_PROGRESS_INTERVAL = 5.0
+"""The least number of seconds between two lines about faults, without ``-v``."""
 _ENTRY = re.compile(rf"(?:{NAME} *-> *)?{TARGET}")
 """An entry of ``required`` or ``namespaces``, such as ``db`` or ``api -> cache``."""
 
@@ -88,6 +89,7 @@ class FaultSearch:
         self._session = session
         self._running = False
         """Whether a search is calling the test function, through the same hook."""
+        self._next_progress = clock.Deadline(0)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
@@ -113,9 +115,9 @@ class FaultSearch:
 
     def _search(self, case: Case, spec: SearchSpec) -> None:
         """Runs the test without a fault, then with each set of faults, and judges the runs."""
-        from pytest_k8sha.faults.calls.findings import MARGIN, Findings
+        from pytest_k8sha.faults.calls.findings import MARGIN
         from pytest_k8sha.faults.calls.runner import ProxiedTest
-        from pytest_k8sha.faults.calls.search import Search
+        from pytest_k8sha.plugin.search_result import conclude
 
         cluster = self._session.cluster(case.cluster)
         timer = clock.Deadline(0)
@@ -130,18 +132,25 @@ class FaultSearch:
         test = cast("ClusterInTest", cluster.running_test)
         proxy = test.proxy("k8sha_search", namespaces)
         proxy.hang_limit = spec.max_timeout + MARGIN
-        runner = ProxiedTest(cluster, proxy, partial(_run_once, case), test.ready_namespaces)
+        runner = ProxiedTest(
+            cluster,
+            proxy,
+            partial(_run_once, case),
+            test.ready_namespaces,
+            invariants=invariants_of(case.item),
+            progress=self._session.progress.say,
+        )
         with runner.started() as first:
             # Only the run without a fault may skip the test. Under a fault, a skip counts as a failure.
             if isinstance(first.error, pytest.skip.Exception):
                 raise first.error
 
-            search = Search(
-                runner, spec.budget, spec.recover_within, spec.replay, runner.background
-            )
-            findings = Findings(search, proxy.application.behind, spec.max_timeout, spec.required)
-            search.run(first)
-            findings.confirm()
+            if spec.replay:
+                findings = self._replay(runner, spec, first)
+            else:
+                if not first.failed:
+                    runner.watch_idle()
+                findings = self._try_faults(runner, spec, first)
 
         edges = []
         for dependency in findings.dependencies:
@@ -150,8 +159,49 @@ class FaultSearch:
             edges.append(proxy.edge(dependency, case.item.nodeid, need))
         test.record_edges(edges)
 
+        is_shared = bool(namespaces or test.fixture_namespaces)
+        if is_shared:
+            runner.reconnect()
+
         case.judge.measure("runs of the test", runner.runs, "runs")
-        _conclude(case, findings, f"{runner.runs} runs in {timer.spent:.0f} s")
+        conclude(case, findings, runner, timer.spent)
+
+    def _replay(self, runner: ProxiedTest, spec: SearchSpec, first: Run) -> Findings:
+        """Tries the faults at once. Only if they show nothing does it wait for the calls that probes make."""
+        findings = self._try_faults(runner, spec, first)
+        if findings.problems() or any(run.failed for run in findings.search.results.values()):
+            return findings
+
+        runner.watch_idle()
+        if any(fault.dependency in runner.background for fault in spec.replay):
+            return self._try_faults(runner, spec, first)
+        return findings
+
+    def _try_faults(self, runner: ProxiedTest, spec: SearchSpec, first: Run) -> Findings:
+        from pytest_k8sha.faults.calls.findings import Findings
+        from pytest_k8sha.faults.calls.search import Search
+
+        search = Search(
+            runner,
+            spec.budget,
+            spec.recover_within,
+            spec.replay,
+            runner.background,
+            progress=self._show_progress,
+        )
+        self._next_progress = clock.Deadline(0)
+        search.run(first)
+
+        findings = Findings(
+            search, runner.proxy.application.behind, spec.max_timeout, spec.required
+        )
+        findings.confirm()
+        return findings
+
+    def _show_progress(self, text: str) -> None:
+        if self._next_progress.passed or self._session.config.option.verbose > 0:
+            self._next_progress = clock.Deadline(_PROGRESS_INTERVAL)
+            self._session.progress.say(text)
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         """Prints the overview of each search that passed.
@@ -160,8 +210,8 @@ class FaultSearch:
         """
         for report in terminalreporter.getreports("passed"):
             for title, content in report.sections:
-                if title == f"Captured {SECTION} call":
-                    terminalreporter.write_sep("_", f"{SECTION}: {report.head_line}")
+                if title == f"Captured {SEARCH_SECTION} call":
+                    terminalreporter.write_sep("_", f"{SEARCH_SECTION}: {report.head_line}")
                     terminalreporter.line(content)
 
 
@@ -186,99 +236,3 @@ def _run_once(case: Case) -> BaseException | None:
             del judge.findings[earlier_findings:]
         if earlier_timelines:
             del judge.timelines[earlier_timelines:]
-
-
-def _conclude(case: Case, findings: Findings, effort: str) -> None:
-    """Reports the search. Fails the test if the faults show a problem, and raises `Inconclusive` if they prove
-    nothing."""
-    from pytest_k8sha.faults.calls.engine import require_effect
-
-    search = findings.search
-    problems = findings.problems()
-    replayed = search.results.get(search.replay)
-    if replayed:
-        # The user replays a fault to debug it, so the test fails with its own error.
-        require_effect(replayed.faults, replayed.calls)
-        if replayed.error and not isinstance(replayed.error, pytest.skip.Exception):
-            for problem in problems:
-                replayed.error.add_note(f"- {problem.text}")
-            raise replayed.error
-        if replayed.failed and not problems:
-            pytest.fail(replayed.reason, pytrace=False)
-    elif findings.dependencies:
-        _report_search(case, findings, effort)
-
-    if problems:
-        _fail(case, problems)
-
-    if search.incomplete:
-        raise Inconclusive(
-            f"{len(search.untried)} sets of faults were not tried, because {search.incomplete}"
-        )
-
-    if not findings.runs:
-        remedy = "name the application's namespaces with k8sha_search(namespaces=[…])"
-        raise Inconclusive(
-            "no fault had an effect: the test makes no workload call another", remedy=remedy
-        )
-
-
-def _report_search(case: Case, findings: Findings, effort: str) -> None:
-    """Adds the overview to the terminal output, and its tables to the record."""
-    from pytest_k8sha.faults.calls import summary
-
-    replay = partial(_replay_command, case.item)
-    overview = "\n".join([effort, *summary.overview(findings, replay)])
-    case.item.add_report_section("call", SECTION, overview)
-
-    dependencies = summary.rows(findings)
-    smallest = [{"replay": replay(run.faults)} for run in findings.smallest_sets()]
-    untried = []
-    for reason, sets in summary.untried(findings).items():
-        untried += [{"faults": faults, "reason": reason} for faults in sets]
-
-    tables = {
-        "dependencies": dependencies,
-        "smallest sets of faults": smallest,
-        "not tried": untried,
-    }
-    for name, rows in tables.items():
-        if rows:
-            case.judge.tables[name] = list(rows)
-
-
-def _fail(case: Case, problems: Sequence[Problem]) -> NoReturn:
-    """Records a finding for each problem, and fails the test with all of them."""
-    from pytest_k8sha.faults.calls.findings import REMEDIES
-
-    count = "one problem" if len(problems) == 1 else f"{len(problems)} problems"
-    lines = [f"the faults show {count}:"]
-    for problem in problems:
-        remedy = REMEDIES[problem.kind]
-        command = _replay_command(case.item, problem.run.faults)
-        subject = str(problem.run.faults[-1].dependency)
-        case.judge.failed(
-            subject, seen=problem.text, code=problem.kind, remedy=f"{remedy}; replay: `{command}`"
-        )
-        lines += [f"- {problem.text}", f"    remedy: {remedy}", f"    replay: {command}"]
-
-    case.explained = True
-    pytest.fail("\n".join(lines), pytrace=False)
-
-
-def _replay_command(item: pytest.Item, faults: Faults) -> str:
-    """Returns the command that runs the test with these faults."""
-    config = item.config
-    typed = {str(argument).partition("=")[0] for argument in config.invocation_params.args}
-
-    # It repeats only the clusters of the command line. The ini file applies by itself.
-    clusters = {}
-    if "--k8sha-cluster" in typed:
-        clusters["k8sha_cluster"] = config.getoption("k8sha_cluster")
-    if "--k8sha-fleet" in typed:
-        clusters["k8sha_fleet"] = config.getoption("k8sha_fleet")
-    options = commands.options(**clusters, k8sha_break=[str(fault) for fault in faults])
-
-    path = os.path.relpath(item.path, config.invocation_params.dir)
-    name = item.nodeid.partition("::")[2]
-    return commands.command("pytest {} {}", f"{path}::{name}", options)

@@ -331,6 +331,25 @@ def judge(_k8sha: Session, request: pytest.FixtureRequest) -> Judge:
 
 
 @pytest.fixture
+def invariant(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., Any]:
+    """A decorator for a function whose assertions must hold after the test, even if the test fails.
+
+    The function is repeated until they hold, for at most 5 s; ``@invariant(within=30)`` allows longer. With the marker
+    ``k8sha_search``, it is called after each run, and the search reports the smallest fault that violates it.
+
+    For example::
+
+        def test_no_pod_is_left(cluster, namespace, invariant):
+            @invariant
+            def the_namespace_is_empty():
+                assert not cluster.resource("v1", "Pod").list(namespace)
+    """
+    from pytest_k8sha.plugin.invariants import invariants_of
+
+    return invariants_of(request.node).add
+
+
+@pytest.fixture
 def apply(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Applier]:
     """Applies dictionaries, files, folders or charts with server-side apply, and deletes the objects after the test.
 

@@ -21,6 +21,8 @@ ROOT = "_k8sha"
 TARGET = "_k8sha_target"
 """The fixture that is parametrised with the names of the clusters."""
 OVERVIEW = "fleet_overview"
+SEARCH_SECTION = "fault search"
+"""The section of a test's report that has the tables of its search."""
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.pytest_command import TERMINAL_PLUGIN
 from pytest_k8sha.plugin import test_namespaces
 from pytest_k8sha.plugin.fault_search import FaultSearch
+from pytest_k8sha.plugin.invariants import InvariantCheck
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.twin_checks import TwinChecks
 from pytest_k8sha.plugin.verdicts import Verdicts
@@ -31,6 +32,7 @@ def register(session: Session) -> None:
     manager.register(Verdicts(session), "k8sha-verdicts")
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")
+    manager.register(InvariantCheck(), "k8sha-invariants")
     namespaces = test_namespaces.TestNamespaces(session)
     session.config.stash[test_namespaces.KEY] = namespaces
     session.attach = namespaces.attach

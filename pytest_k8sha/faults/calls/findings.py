@@ -7,7 +7,10 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.search import HTTP, NotReady, Run, Search, dependencies
+from pytest_k8sha.faults.calls.problems import Problem
+from pytest_k8sha.faults.calls.runs import HTTP, NotReady, Run, dependencies
+from pytest_k8sha.faults.calls.search import Search
+from pytest_k8sha.faults.calls.violations import Violations
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Need
@@ -16,25 +19,7 @@ if TYPE_CHECKING:
 MARGIN = 0.25
 """Seconds within which a service that passes a cancellation on ends its own call."""
 
-REMEDIES = {
-    "no-timeout": "give the call a timeout, or raise max_timeout if it has a longer one",
-    "timeout-order": "lower the inner timeout so that all its attempts fit, or pass the caller's deadline on",
-    "retries": "retry in only one service of the chain",
-    "no-recovery": "connect again after an error, and let a circuit breaker close again",
-    "required": "handle the failure of this call, or add it to `required`",
-}
-
-
-@dataclass(frozen=True)
-class Problem:
-    """Something that a run shows to be wrong with how a caller handles a fault.
-
-    ``kind`` is a key of `REMEDIES`.
-    """
-
-    kind: str
-    text: str
-    run: Run
+_SLOW = {"hang", "delay"}
 
 
 @dataclass
@@ -52,8 +37,13 @@ class Findings:
 
     @property
     def runs(self) -> list[Run]:
-        """The runs in which every fault hit a call."""
-        return [run for run in self.search.results.values() if run.had_effect]
+        """The runs in which every fault hit a call. Those that lose a response are left to `violations`."""
+        runs = self.search.results.values()
+        return [run for run in runs if run.had_effect and not run.drops_response]
+
+    @property
+    def violations(self) -> Violations:
+        return Violations(self.search)
 
     @property
     def dependencies(self) -> list[Dependency]:
@@ -79,14 +69,19 @@ class Findings:
     def need(self, dependency: Dependency) -> Need:
         """Returns how the application needs a dependency; empty if the search has not shown it.
 
-        It is ``required`` if a fault on it alone fails the test, ``fallback`` if it does so only together with others,
-        and ``optional`` if the test survives both its refusal and its hang.
+        It is ``required`` if its errors alone fail the test, and ``blocking`` if only a hang or a delay does. It is
+        ``fallback`` if it fails the test only together with others, and ``optional`` if the test survives both its
+        refusal and its hang.
         """
-        sets = [
-            run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)
-        ]
-        if sets:
-            return "required" if min(map(len, sets)) == 1 else "fallback"
+        alone = [run for run in self.runs_of(dependency) if len(run.faults) == 1]
+        failing = {run.faults[0].action for run in alone if run.failed}
+        survived = {run.faults[0].action for run in alone if not run.failed}
+        if failing:
+            survives_errors = failing <= _SLOW and bool(survived - _SLOW)
+            return "blocking" if survives_errors else "required"
+
+        if any(dependency in dependencies(run.faults) for run in self.smallest_sets()):
+            return "fallback"
 
         skipped = any(dependency in dependencies(faults) for faults in self.search.untried)
         actions = {run.faults[-1].action for run in self.runs_of(dependency)}
@@ -103,6 +98,8 @@ class Findings:
             {"status"} if "http2" in before.protocols(fault.dependency) else {"refuse", "status"}
         )
         if fault.action not in countable or fault.dependency in self.search.background:
+            return []
+        if run.is_selective:  # the other calls of the dependency would count as attempts
             return []
 
         counts = run.counts.copy()
@@ -143,7 +140,7 @@ class Findings:
             caller, target = run.faults[-1].dependency
             text = f"{caller} does not recover within {self.search.recover_within:g} s after {target} works again"
             problems["no-recovery", run.faults[-1].dependency] = Problem("no-recovery", text, run)
-        return list(problems.values())
+        return [*self.violations.problems(), *problems.values()]
 
     def confirm(self) -> None:
         """Repeats the runs that chance may explain: problems that calls in the background can imitate, and a failure
@@ -151,13 +148,17 @@ class Findings:
         if self.search.replay:
             return
 
+        self.violations.confirm()
+
         problems = self.problems()
         doubtful = [
             problem.run
             for problem in problems
             if problem.kind in {"retries", "timeout-order", "required"}
         ]
-        survived = {dependencies(run.faults) for run in self.runs if not run.failed}
+        # That the test survives a fault on one operation casts no doubt on the failure of a whole dependency.
+        passed = [run for run in self.runs if not run.failed and not run.is_selective]
+        survived = {dependencies(run.faults) for run in passed}
         explained = [problem.run.faults for problem in problems]
         mixed = [run for run in self.smallest_sets() if dependencies(run.faults) in survived]
         for run in [*doubtful, *2 * [run for run in mixed if run.faults not in explained]]:
@@ -170,6 +171,7 @@ class Findings:
             return
 
         caller, target = fault.dependency
+        target = f"{target} {fault.operation}".rstrip()
         hanging = run.hits(fault)
         nested = self._nested_calls(run, caller, hanging)
 
@@ -255,9 +257,16 @@ class Findings:
             name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")
         }
         listed = {"".join(entry.split()) for entry in self.required or ()}
-        if self.required is not None and run.failed and len(run.faults) == 1 and not names & listed:
-            cause = f" ({run.error})" if isinstance(run.error, NotReady) else ""
-            yield (
-                "required",
-                f"{caller} requires {target}{cause}, which the test does not list as required",
+        if self.required is None or not run.failed or len(run.faults) > 1 or names & listed:
+            return
+
+        if self.need(run.faults[0].dependency) == "blocking":
+            text = (
+                f"{caller} handles errors of {target}, but waits for it so long that the test fails"
             )
+            yield "timeout-order", text
+            return
+
+        cause = f" ({run.error})" if isinstance(run.error, NotReady) else ""
+        text = f"{caller} requires {target}{cause}, which the test does not list as required"
+        yield "required", text

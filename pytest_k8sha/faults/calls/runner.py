@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -12,7 +11,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.faults.calls.search import Faults, NotReady, Run, describe
+from pytest_k8sha.faults.calls.invariants import Invariants
+from pytest_k8sha.faults.calls.runs import Faults, NotReady, Run
 from pytest_k8sha.faults.chaos.faults import pod_fault
 
 if TYPE_CHECKING:
@@ -27,6 +27,8 @@ LINGER = 2.0
 """The longest wait for that, in seconds, unless a call hangs."""
 PROBES = 16.0
 """The longest wait for a probe to run, in seconds."""
+RECONNECT_RUNS = 10
+"""The number of runs within which the application must have replaced its closed connections."""
 
 
 @dataclass
@@ -43,6 +45,11 @@ class ProxiedTest:
     runs: int = 0
     background: set[Dependency] = field(default_factory=set)
     """The calls that are also made while the test does not run, as by probes."""
+    invariants: Invariants = field(default_factory=Invariants)
+    progress: Callable[[str], None] = lambda _: None
+    stated_late: bool = False
+    """Whether the test, without faults, makes no call after it has stated its last invariant."""
+    _calls_before_invariant: int | None = None
     _reported: int = 0
 
     @contextmanager
@@ -53,8 +60,7 @@ class ProxiedTest:
             proxy.add_namespaces(self.namespaces())
             proxy.application.refresh()
             if not proxy.application.workloads:  # the test creates them
-                self.runs += 1
-                error = self.test()
+                error = self._call_test()
                 if error:
                     yield Run((), [], error)
                     return
@@ -62,31 +68,75 @@ class ProxiedTest:
 
             stack.enter_context(proxy.observing(close=True))
             intercepted = set(proxy.intercepted)
-            run = self.run(())
+            run = self._run_test(())
             proxy.add_namespaces(self.namespaces())
             proxy.sync()
             connected = {dependency.caller for dependency in proxy.open}
-            # A client may fail once on a connection that was closed, and some never connect again.
-            if proxy.intercepted - intercepted or connected:
-                run = self.run(())
+            if proxy.intercepted - intercepted or connected or run.failed:
+                run = self._run_until_reconnected()
+
+            # Some clients never connect again.
             if run.failed and connected:
                 self.restart(connected)
-                run = self.run(())
-            if not run.failed:
-                self._watch_idle()
+                run = self._run_until_reconnected()
+
+            self.invariants.on_add = self._note_invariant
             yield run
 
+    def _run_until_reconnected(self) -> Run:
+        """Repeats the test until it passes. A client may fail once on each connection that a proxy has closed."""
+        deadline = clock.Deadline(PROBES)
+        run = self._run_test(())
+        for _ in range(RECONNECT_RUNS - 1):
+            if not run.failed or deadline.passed:
+                break
+            run = self._run_test(())
+        return run
+
+    def reconnect(self) -> None:
+        """Stops the proxy, and repeats the test until it passes, so that the next test meets no closed connection."""
+        self.invariants.on_add = lambda: None
+        self.proxy.stop()
+
+        deadline = clock.Deadline(PROBES)
+        for _ in range(RECONNECT_RUNS):
+            if self._call_test() is None or deadline.passed:
+                return
+            clock.pause(QUIET)
+
     def run(self, faults: Faults) -> Run:
+        """Runs the test once with these faults, and checks its invariants after they have ended."""
+        run = self._run_test(faults)
+        if not self.invariants:
+            return run
+
+        if faults:  # a retry may still be on its way
+            self._await_quiet(self._reported)
+        elif run.calls:
+            self.stated_late |= self._calls_before_invariant == self._reported
+
+        run.invariants = self.invariants.check()
+        return run
+
+    def _note_invariant(self) -> None:
+        self.proxy.sync()
+        self._calls_before_invariant = len(self.proxy.calls())
+
+    def _call_test(self) -> BaseException | None:
+        self.runs += 1
+        self._calls_before_invariant = None
+        self.invariants.start_run()
+        return self.test()
+
+    def _run_test(self, faults: Faults) -> Run:
         """Runs the test once with these faults, and returns its result and its calls."""
         proxy = self.proxy
-        self.runs = self.runs + 1
-        logging.getLogger(__name__).info("run %d: %s", self.runs, describe(faults) or "no fault")
         with proxy.injected(faults):
             earlier = proxy.calls(self._reported)
             since = len(proxy.calls())
             is_unready = len(faults) == 1 and self._fails_probes(faults[0], since)
             timer = clock.Deadline(0)
-            error = self.test()
+            error = self._call_test()
             seconds = timer.spent
             proxy.sync()
             blocked = any(call.outcome == "limit" for call in proxy.calls(since))
@@ -111,7 +161,7 @@ class ProxiedTest:
     def pods(self, caller: str) -> list[Object]:
         return self.proxy.application.pods_of(caller)
 
-    def _watch_idle(self) -> None:
+    def watch_idle(self) -> None:
         """Finds the calls that are made without the test, for as long as it takes every probe to run once."""
         application = self.proxy.application
         pods = [
@@ -122,9 +172,11 @@ class ProxiedTest:
         ]
         periods = [probe["periodSeconds"] for probe in _probes(pods)]
         if periods:
+            seconds = min(max(periods) + 1, PROBES)
+            self.progress(f"waiting {seconds:g} s for the calls that probes make")
             self._wait(lambda: False, LINGER / 2)  # the test's own calls end
             since = len(self.proxy.calls())
-            self._wait(lambda: False, min(max(periods) + 1, PROBES))
+            self._wait(lambda: False, seconds)
             self.background = {
                 call.dependency for call in self._without_peers(self.proxy.calls(since))
             }
@@ -135,7 +187,7 @@ class ProxiedTest:
         A refusal lasts until a probe could have failed.
         """
         caller = fault.dependency.caller
-        if fault.dependency not in self.background:
+        if fault.dependency not in self.background or fault.operation or fault.nth:
             return False
 
         self._wait(lambda: any(call.fault for call in self.proxy.calls(since)), PROBES)
@@ -144,7 +196,11 @@ class ProxiedTest:
             for probe in _probes(self.pods(caller))
         ]
         limit = min(max(seconds, default=0), 3 * PROBES) if fault.action == "refuse" else 0
-        return bool(limit) and self._wait(lambda: not any(map(is_ready, self.pods(caller))), limit)
+        if not limit:
+            return False
+
+        self.progress(f"waiting up to {limit:g} s to see whether {caller} stays ready")
+        return self._wait(lambda: not any(map(is_ready, self.pods(caller))), limit)
 
     def _wait(self, condition: Callable[[], bool], seconds: float) -> bool:
         deadline = clock.Deadline(seconds)

@@ -1,7 +1,4 @@
-"""Decides which faults to try, and makes sure that one run does not affect the next.
-
-Each call is refused, answered with an error, and made to hang. It is delayed only if the test survives the hang. Faults
-are combined only where one has made a new call appear.
+"""Tries the planned faults, and makes sure that one run does not affect the next.
 
 A fault may outlast its run, for example by opening a circuit breaker. To save runs, the search first assumes that none
 does, and only checks that the usual calls appear again. If they do not, it becomes *careful*: it discards the doubtful
@@ -10,100 +7,30 @@ results, and from then on runs the test without faults after each run.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence, Sized
+from collections.abc import Callable, Collection, Iterable, Sized
 from dataclasses import dataclass, field
-from functools import cached_property
 from typing import Protocol
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.text import one_line
-from pytest_k8sha.faults.calls.fault import Call, CallFault, Dependency
+from pytest_k8sha.faults.calls.dependency_plan import DependencyPlan
+from pytest_k8sha.faults.calls.fault import Dependency
+from pytest_k8sha.faults.calls.invariants import describe_error
+from pytest_k8sha.faults.calls.operation_plan import OperationPlan
+from pytest_k8sha.faults.calls.operations import Operation, operations_of
+from pytest_k8sha.faults.calls.runs import Faults, Run, dependencies, describe
 
-Faults = tuple[CallFault, ...]
-HTTP = {"http", "http2"}
 RECOVERY_POLL = 1.0
-
-
-class NotReady(AssertionError):
-    """A fault has made the probes of all its caller's pods fail."""
-
-
-@dataclass
-class Run:
-    """One run of the test. ``blocked`` is true if the test went on only after a hang had reached its limit. ``earlier``
-    are the calls between the previous run and this one."""
-
-    faults: Faults
-    calls: Sequence[Call]
-    error: BaseException | None = None
-    blocked: bool = False
-    seconds: float = 0.0
-    earlier: Sequence[Call] = ()
-
-    @property
-    def failed(self) -> bool:
-        return self.error is not None or self.blocked
-
-    @property
-    def reason(self) -> str:
-        """Why the run failed, in one line; empty if it passed."""
-        if self.error is None:
-            if not self.blocked:
-                return ""
-            return "the test waits for as long as the call hangs"
-        return one_line(f"{type(self.error).__name__}: {self.error}".partition("\n")[0])[:200]
-
-    @property
-    def timed_out(self) -> bool:
-        """Whether the test's own client gave up. The clients of Python have no common class for that."""
-        error = self.error
-        names = list[str]()
-        while error and len(names) < 100:
-            names += [
-                kind.__name__
-                for kind in (*type(error).__mro__, type(getattr(error, "reason", None)))
-            ]
-            error = error.__cause__ or error.__context__
-
-        return any("Timeout" in name for name in names)
-
-    @cached_property
-    def counts(self) -> Counter[Dependency]:
-        """The number of requests, or else of connections, to each dependency, in the order of their first calls."""
-        units = {
-            (c.dependency, index if c.protocol in HTTP else -c.connection): 0
-            for index, c in enumerate(self.calls)
-        }
-        return Counter(dependency for dependency, _ in units)
-
-    def hits(self, fault: CallFault) -> list[Call]:
-        """Returns the calls that a fault affected."""
-        return [call for call in self.calls if call.fault == str(fault)]
-
-    @property
-    def had_effect(self) -> bool:
-        """Whether each of its faults affected a call."""
-        return all(map(self.hits, self.faults))
-
-    @property
-    def timeout(self) -> float | None:
-        """How long the caller waited in a hang; None if it did not give up."""
-        hanging = self.hits(self.faults[-1])
-        waits = [call.waited for call in hanging if call.outcome == "cancelled"]
-        if not waits or any(call.outcome == "limit" for call in hanging):
-            return None
-        # A service that passes cancellations on gives up together with the test.
-        if self.timed_out and abs(self.seconds - max(waits)) < 0.5:
-            return None
-        return max(waits)
-
-    def protocols(self, dependency: Dependency) -> set[str]:
-        return {call.protocol for call in self.calls if call.dependency == dependency}
+_RUNS_AFTER_VIOLATION = 3
+"""The number of runs without faults within which a violated invariant must hold again."""
+_NO_BUDGET = "the budget is used up"
+_OWN_DATA = "let the invariant compare only what one run of the test adds, such as one order"
 
 
 class Runner(Protocol):
+    progress: Callable[[str], None]
+    """Announces a long wait."""
+
     def run(self, faults: Faults) -> Run:
         """Runs the test with the faults, and undoes them."""
 
@@ -131,6 +58,11 @@ class Search:
     """The faults that were planned but not tried, each with the reason."""
     incomplete: str = ""
     """Why the search ended early."""
+    progress: Callable[[str], None] = lambda _: None
+    """Announces each run with faults."""
+    operations: list[Operation] = field(default_factory=list)
+    violating: list[Run] = field(default_factory=list)
+    """All runs that violated an invariant, also those without faults and those whose result was discarded."""
     _usual: set[Dependency] = field(default_factory=set)
     """The calls that every run without faults makes."""
     _missing: set[tuple[Dependency, str]] = field(default_factory=set)
@@ -151,7 +83,9 @@ class Search:
         second = self._require_pass(self.runner.run(()))
         self._usual = (first.counts.keys() & second.counts.keys()) - {*self.background}
         only_first = [call for call in first.calls if call.dependency not in second.counts]
-        self.baseline = Run((), [*second.calls, *only_first])
+        self.baseline = Run((), [*second.calls, *only_first], invariants=second.invariants)
+        self.operations = operations_of(first, second)
+
         self._careful = self._effect_lasted = bool(self.replay)
         while (planned := self._pending()) or self._unverified:
             if not planned:
@@ -160,7 +94,7 @@ class Search:
                 if not self._try(faults):
                     break
 
-        if self._careful and not self._effect_lasted:
+        if self._careful and not self._effect_lasted and not self.violating:
             raise Inconclusive(
                 "the test is unreliable: it failed once, and the same faults do not cause that again"
             )
@@ -171,11 +105,15 @@ class Search:
             return
 
         self._careful = self._effect_lasted = True
-        self.budget += 1
+        self.budget = max(self.budget, 0) + 1
         if self._try(run.faults) and self.results[run.faults].failed != run.failed:
             raise Inconclusive(
                 f"the test both passes and fails with the same faults: {describe(run.faults)}"
             )
+
+    @property
+    def has_invariants(self) -> bool:
+        return bool(self.baseline.invariants.names)
 
     def parent(self, run: Run) -> Run:
         """Returns the run without the last fault."""
@@ -184,76 +122,45 @@ class Search:
     def _require_pass(self, run: Run) -> Run:
         if run.failed:
             raise Inconclusive(f"the test also fails without faults: {run.reason}") from run.error
+
+        for name, error in run.invariants.violations.items():
+            raise Inconclusive(
+                f"the invariant {name} is also violated without faults: {describe_error(error)}",
+                remedy=f"{_OWN_DATA}, and raise `within` if the work ends later",
+            )
+
+        run.invariants.require_evaluated()
         return run
 
     def _pending(self) -> list[Faults]:
-        done = self.results.keys() | self.untried.keys()
-        return [faults for faults in dict.fromkeys(self._plan()) if faults and faults not in done]
-
-    def _plan(self) -> Iterator[Faults]:
-        """Yields the faults to try, given the results so far: single faults first, then what their runs suggest."""
+        """Returns the faults to try next. Those on operations come last, since the other results make many needless."""
         if self.replay:
             # A run is compared with that without its last fault.
-            yield self.replay[:-1]
-            yield self.replay
-            return
+            return self._not_done([self.replay[:-1], self.replay])
 
-        for dependency in (*self.baseline.counts, *sorted(self.background)):
-            yield from self._single_faults(dependency)
+        return self._pending_on_dependencies() or self._pending_on_operations()
 
-        expanded: set[tuple[Dependency, ...]] = set()
-        for faults, run in self.results.items():
-            if run.failed or not run.had_effect or faults[-1].action == "delay":
-                continue
-            if len(faults) == 1:
-                yield from self._follow_ups(faults[0], run)
-            yield from self._faults_on_new_calls(faults, run, expanded)
+    def _pending_on_dependencies(self) -> list[Faults]:
+        plan = DependencyPlan(self.baseline, self.results, self._usual, self.background)
+        return self._not_done(plan)
 
-    def _single_faults(self, dependency: Dependency) -> Iterator[Faults]:
-        first, *remaining = [(fault,) for fault in _faults_on(dependency, self.baseline)]
-        had_effect = first in self.results and self.results[first].had_effect
-        recurs = dependency in self._usual or had_effect
+    def _pending_on_operations(self) -> list[Faults]:
+        plan = OperationPlan(self.operations, self.results, self.has_invariants)
+        return self._not_done(plan)
 
-        yield first
-        if recurs:
-            yield from remaining
+    def _not_done(self, plan: Iterable[Faults]) -> list[Faults]:
+        done = self.results.keys() | self.untried.keys()
+        return [faults for faults in dict.fromkeys(plan) if faults and faults not in done]
 
-    def _follow_ups(self, fault: CallFault, run: Run) -> Iterator[Faults]:
-        """Yields what to try after the test has survived a single fault."""
-        if fault.action == "hang" and run.timeout and run.timeout > 0.1:
-            # The response comes just before the caller's timeout.
-            seconds = round(0.8 * run.timeout, 1)
-            yield (CallFault(fault.dependency, "delay", f"{seconds:g}s"),)
-
-        if fault.action == "refuse" and fault.dependency not in self.background:
-            # A fallback is no new call if a probe makes it too.
-            for dependency in self.background:
-                if dependency.caller != fault.dependency.caller:
-                    continue
-                fallback = CallFault(dependency, "refuse")
-                alone = self.results.get((fallback,))
-                if alone is not None and not alone.failed:
-                    yield fault, fallback
-
-    def _faults_on_new_calls(
-        self, faults: Faults, run: Run, expanded: set[tuple[Dependency, ...]]
-    ) -> Iterator[Faults]:
-        """Adds a fault on each call that only ``faults`` have caused. ``expanded`` has the calls reached so far."""
-        expected = {*self._usual, *self.background, *dependencies(faults)}
-        if len(faults) > 1:
-            expected.update(self.parent(run).counts)
-
-        for dependency in run.counts:
-            if dependency in expected:
-                continue
-
-            # After the first way to reach a new call, only equal faults are combined: two hangs add up.
-            key = (*dependencies(faults), dependency)
-            is_first = key not in expanded
-            expanded.add(key)
-            for fault in _faults_on(dependency, run):
-                if is_first or fault.action == faults[-1].action:
-                    yield (*faults, fault)
+    def _announce(self, faults: Faults) -> None:
+        if self.replay:
+            self.progress(f"replaying {describe(faults)}")
+        elif faults in self.results:
+            self.progress(f"confirming the result of {describe(faults)}")
+        else:
+            tried = len(self.results)
+            pending = {faults, *self._pending_on_dependencies(), *self._pending_on_operations()}
+            self.progress(f"fault {tried + 1} of about {tried + len(pending)}: {describe(faults)}")
 
     def _is_stuck(self, faults: Faults) -> bool:
         """Whether one of the faults is on a call from whose failure its caller has not recovered before."""
@@ -272,12 +179,17 @@ class Search:
             return True
 
         if self.budget <= 0:
-            self.incomplete = self.untried[faults] = "the budget is used up"
+            self.untried[faults] = _NO_BUDGET
+            # A search without invariants has its answer once it has tried each dependency as a whole.
+            if self.has_invariants or not Run(faults, []).is_selective:
+                self.incomplete = _NO_BUDGET
             return True
 
         suspects = self._unverified
         run, is_trusted = self._execute(faults)
         self.results[faults] = run
+        if self.incomplete:
+            return True
         if is_trusted and not self._careful:
             return run.failed or self._failures_repeat(suspects)
         if not self._verify():
@@ -289,7 +201,8 @@ class Search:
     def _execute(self, faults: Faults) -> tuple[Run, bool]:
         """Runs the test. Returns the run, and whether the callers of earlier faults are calling again."""
         self.budget -= 1
-        run = self.runner.run(faults)
+        self._announce(faults)
+        run = self._run(faults)
         is_trusted = self._calls_again(run)
         self._unverified = (
             [run] if not self._missing and not run.failed else [*self._unverified, run]
@@ -298,6 +211,24 @@ class Search:
             (c.dependency, c.pod) for c in run.calls if c.fault and c.dependency in self._usual
         }
         return run, is_trusted
+
+    def _run(self, faults: Faults) -> Run:
+        """Runs the test. Ends the search if an invariant stays violated, since later runs would be blamed for that."""
+        run = self.runner.run(faults)
+        if not run.invariants.violations or self.incomplete:
+            return run
+
+        self.violating.append(run)
+        if not self.replay and not self._invariants_hold_again():
+            self.incomplete = f"an invariant stays violated in later runs ({_OWN_DATA})"
+        return run
+
+    def _invariants_hold_again(self) -> bool:
+        for _ in range(_RUNS_AFTER_VIOLATION):
+            run = self.runner.run(())
+            if not run.invariants.violations:
+                return True
+        return False
 
     def _calls_again(self, run: Run) -> bool:
         """Whether each missing call was made, if only by another replica."""
@@ -311,7 +242,7 @@ class Search:
         last = [
             run for run in failed if dependencies(run.faults) == dependencies(failed[-1].faults)
         ]
-        if self._careful or len(last) == len(failed):
+        if self._careful or self.incomplete or len(last) == len(failed):
             return True
 
         repeated, _ = self._execute(last[0].faults)
@@ -345,7 +276,7 @@ class Search:
                     f"the application does not work again after {describe(suspects[-1].faults)}"
                 )
                 return True
-        if was_careful:
+        if was_careful or self.incomplete:
             return True
 
         for _ in range(3):
@@ -361,7 +292,7 @@ class Search:
             (len(self.runner.pods(dependency.caller)) for dependency, _ in self._missing), default=1
         )
         for _ in range(4 * replicas):
-            run = self.runner.run(())
+            run = self._run(())
             if not self._calls_again(run) or run.failed:
                 return False
             if not self._missing:
@@ -371,24 +302,12 @@ class Search:
         return True
 
     def _await_healthy(self) -> bool:
+        self.runner.progress(
+            f"waiting up to {self.recover_within:g} s for the application to recover"
+        )
         deadline = clock.Deadline(self.recover_within)
         while not deadline.passed:
             clock.pause(min(RECOVERY_POLL, deadline.left))
             if self._is_healthy():
                 return True
         return False
-
-
-def _faults_on(dependency: Dependency, run: Run) -> Iterator[CallFault]:
-    yield CallFault(dependency, "refuse")
-    if run.protocols(dependency) & HTTP:
-        yield CallFault(dependency, "status", "503")
-    yield CallFault(dependency, "hang")
-
-
-def dependencies(faults: Faults) -> tuple[Dependency, ...]:
-    return tuple(fault.dependency for fault in faults)
-
-
-def describe(faults: Faults) -> str:
-    return " and ".join(map(str, faults))

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.search import Faults, dependencies, describe
+from pytest_k8sha.faults.calls.operation_plan import call_numbers
+from pytest_k8sha.faults.calls.problems import REMEDIES, Problem
+from pytest_k8sha.faults.calls.runs import HTTP, Faults, Run, dependencies, describe
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.fault import Dependency
     from pytest_k8sha.faults.calls.findings import Findings
-    from pytest_k8sha.faults.calls.search import Run
+    from pytest_k8sha.faults.calls.operations import Operation
 
 Replay = Callable[[Faults], str]
 """Returns the command that replays the faults."""
+_NOT_REPEATED = "the call was not made again"
 
 
 def rows(findings: Findings) -> list[dict[str, str]]:
@@ -23,7 +27,6 @@ def rows(findings: Findings) -> list[dict[str, str]]:
 
 def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     runs = findings.runs_of(dependency)
-    failing = dict.fromkeys(run.faults[-1].action for run in runs if run.failed)
 
     attempts = []
     for run in runs:
@@ -35,16 +38,48 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     need: str = findings.need(dependency) or "unknown"
     if need == "required" and max(attempts, default=1) > 1:
         need = "required (retried, no fallback)"
+    elif need == "blocking":
+        need = "optional, but blocks when it hangs"
     elif need == "fallback":
         need = _describe_fallback(findings, dependency)
 
     return {
         "call": str(dependency),
         "dependency": need,
-        "test fails on": ", ".join(failing) or "-",
+        "test fails on": _actions([run for run in runs if run.failed]),
         "timeout": _timeout_cell(findings, runs),
         "attempts": str(max(attempts, default="-")),
     }
+
+
+def operation_rows(findings: Findings) -> list[dict[str, str]]:
+    """Returns a row for each operation that adds to the row of its dependency: it is one of several, it is called more
+    than once, or a fault on it violates an invariant."""
+    search = findings.search
+    operations = [operation for operation in search.operations if operation.count]
+    per_dependency = Counter(operation.dependency for operation in operations)
+
+    table = []
+    for operation in operations:
+        runs = [run for run in search.results.values() if operation.is_only_target_of(run)]
+        violating = [run for run in runs if run.invariants.violations]
+        if per_dependency[operation.dependency] == operation.count == 1 and not violating:
+            continue
+
+        row = {
+            "operation": str(operation),
+            "calls": str(operation.count),
+            "test fails on": _actions([run for run in runs if run.failed]) if runs else "not tried",
+        }
+        if search.has_invariants:
+            row["invariant violated on"] = _actions(violating) if runs else "not tried"
+        table.append(row)
+    return table
+
+
+def _actions(runs: Sequence[Run]) -> str:
+    actions = dict.fromkeys(run.faults[-1].action for run in runs)
+    return ", ".join(actions) or "-"
 
 
 def _describe_fallback(findings: Findings, dependency: Dependency) -> str:
@@ -64,6 +99,11 @@ def _timeout_cell(findings: Findings, runs: Sequence[Run]) -> str:
     if not hangs:
         return "-"
 
+    # One operation without a timeout matters more than the timeouts of the others.
+    for run in hangs:
+        if run.is_selective and run.timeout is None:
+            return _waited(findings, run)
+
     timeouts = [run.timeout for run in hangs if run.timeout is not None]
     if timeouts:
         return f"{max(timeouts):.1f} s"
@@ -80,17 +120,46 @@ def _waited(findings: Findings, hang: Run) -> str:
 
 
 def overview(findings: Findings, replay: Replay) -> list[str]:
-    """Returns the table of dependencies, the smallest sets of faults, and what was not tried."""
+    """Returns the tables, the sets of faults that they do not show, and what was not tried."""
     lines = _aligned(rows(findings))
 
+    operations = operation_rows(findings)
+    if operations:
+        lines += ["", *_aligned(operations)]
+
     sets = findings.smallest_sets()
-    if sets:
-        lines += ["", "Smallest sets of faults that fail the test:"]
-        lines += [f"  {replay(run.faults)}" for run in sets]
+    further_sets = [run for run in sets if len(run.faults) > 1 or run.is_selective]
+    if further_sets:
+        lines += ["", "The test also fails with:"]
+        lines += [f"  {describe(run.faults)}" for run in further_sets]
 
     for reason, names in untried(findings).items():
         lines += ["", f"Not tried, because {reason}:"]
         lines += [f"  {name}" for name in names]
+
+    if sets and not findings.problems():
+        lines += ["", "To replay a fault:", f"  {replay(sets[-1].faults)}"]
+    return lines
+
+
+def problem_lines(problems: Sequence[Problem], replay: Replay) -> list[str]:
+    """Returns the problems by kind, with the remedy of each kind once."""
+    lines = []
+    for kind, remedy in REMEDIES.items():
+        group = [problem for problem in problems if problem.kind == kind]
+        if not group:
+            continue
+
+        lines.append("")
+        for problem in group:
+            lines.append(f"- {problem.text}")
+            lines += [f"    {detail}" for detail in problem.details]
+
+            # Otherwise the commands of a kind differ only in the names of the caller and the target.
+            is_special = problem.details or problem.run.is_selective or len(problem.run.faults) > 1
+            if is_special or problem is group[-1]:
+                lines.append(f"    replay: {replay(problem.run.faults)}")
+        lines.append(f"  remedy: {remedy}")
     return lines
 
 
@@ -106,13 +175,36 @@ def _aligned(table: list[dict[str, str]]) -> list[str]:
 
 def untried(findings: Findings) -> dict[str, list[str]]:
     """Returns the faults that were not tried, by reason."""
-    reasons: dict[str, list[str]] = {}
-    unmade = [faults for faults, run in findings.search.results.items() if not run.had_effect]
-    missed = {
-        faults: "the call was not made again"
-        for faults in unmade
-        if not findings.need(faults[-1].dependency)
-    }
-    for faults, reason in (missed | findings.search.untried).items():
-        reasons.setdefault(reason, []).append(describe(faults))
-    return reasons
+    reasons: dict[str, list[str]] = defaultdict(list)
+    search = findings.search
+
+    for faults, run in search.results.items():
+        is_needed = run.is_selective or not findings.need(faults[-1].dependency)
+        if not run.had_effect and is_needed:
+            reasons[_NOT_REPEATED].append(describe(faults))
+
+    for faults, reason in search.untried.items():
+        reasons[reason].append(describe(faults))
+
+    for operation in search.operations:
+        for reason, name in _untried_calls(findings, operation):
+            reasons[reason].append(name)
+
+    for run in findings.violations.unchecked():
+        reason = "the test ended before it stated its invariants"
+        reasons[reason].append(f"the invariants after {describe(run.faults)}")
+    return dict(reasons)
+
+
+def _untried_calls(findings: Findings, operation: Operation) -> Iterator[tuple[str, str]]:
+    """Yields the calls of an operation that get no fault of their own, each with the reason first."""
+    if operation.protocol not in HTTP:
+        reason = "with plain TCP and TLS the proxy can only count connections"
+        yield reason, f"single requests of {operation}"
+    elif not operation.count and operation.dependency not in findings.search.background:
+        yield _NOT_REPEATED, str(operation)
+
+    skipped = set(range(1, operation.count)) - set(call_numbers(operation))
+    if skipped:
+        reason = "only the first two and the last of many equal calls are broken"
+        yield reason, f"{operation}, calls {min(skipped)} to {max(skipped)}"

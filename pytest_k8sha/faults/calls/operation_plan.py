@@ -1,0 +1,118 @@
+"""Chooses the faults on single operations and calls.
+
+A fault on a whole dependency usually ends the request at the first call. These faults reach the later calls, where the
+application has already done a part of its work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from pytest_k8sha.faults.calls.fault import CallFault
+from pytest_k8sha.faults.calls.operations import Operation
+from pytest_k8sha.faults.calls.runs import HTTP, Faults, Run
+
+_EACH_UP_TO = 5
+"""An operation with more calls is most likely a loop, of which only the first two and the last call are broken."""
+
+
+def call_numbers(operation: Operation) -> list[int]:
+    """Returns the numbers of the calls of an operation that get a fault of their own."""
+    if operation.count > _EACH_UP_TO:
+        return [1, 2, operation.count]
+    return list(range(1, operation.count + 1))
+
+
+@dataclass
+class OperationPlan:
+    """The faults on ``operations`` that can show more than the ``results`` so far."""
+
+    operations: Sequence[Operation]
+    results: Mapping[Faults, Run]
+    has_invariants: bool
+
+    def __iter__(self) -> Iterator[Faults]:
+        planned: list[tuple[float, CallFault]] = []
+        for operation in self.operations:
+            for number in call_numbers(operation):
+                start = operation.starts[number - 1]
+                planned += [(start, fault) for fault in self._faults_on(operation, number)]
+
+        # In this order, each run makes the call that the previous run broke, which shows that its caller has recovered.
+        planned.sort(key=lambda entry: entry[0])
+        for _, fault in planned:
+            yield (fault,)
+
+    def _faults_on(self, operation: Operation, number: int) -> Iterator[CallFault]:
+        if number == 1 and operation.name:
+            yield from self._on_all_calls(operation)
+
+        # A caller that ignores the failure of its first write goes on with the second.
+        is_one_of_several_writes = operation.count > 1 and not operation.is_read
+        if number > 1 or (self.has_invariants and is_one_of_several_writes):
+            yield from self._errors(operation, number)
+
+        if self._can_show_lost_response(operation, number):
+            yield from self._lost_responses(operation, number)
+
+    def _on_all_calls(self, operation: Operation) -> Iterator[CallFault]:
+        status = CallFault(operation.dependency, "status", "503")
+        if self._affected_others(status, operation):
+            yield replace(status, operation=operation.name)
+
+        # A dependency without a timeout is already a problem, and each further hang would last until its limit.
+        hang = CallFault(operation.dependency, "hang")
+        run = self.results.get((hang,))
+        if run and run.timeout and not any(map(operation.matches, run.hits(hang))):
+            yield replace(hang, operation=operation.name)
+
+    def _affected_others(self, fault: CallFault, operation: Operation) -> bool:
+        """Whether a fault on the whole dependency differs from the same fault on one operation."""
+        run = self.results.get((fault,))
+        if run:
+            return not operation.is_only_target_of(run)
+
+        # Until it has run, it is expected to affect the first operation.
+        first = next(other for other in self.operations if other.dependency == fault.dependency)
+        return operation != first
+
+    def _errors(self, operation: Operation, number: int) -> Iterator[CallFault]:
+        if operation.protocol in HTTP:
+            fault = CallFault(operation.dependency, "status", "503", operation.name, number)
+        else:
+            fault = CallFault(operation.dependency, "refuse", nth=number)
+        yield fault
+
+        # A retry hides the failure of one call, so the retries have to fail too.
+        run = self.results.get((fault,))
+        if number > 1 and run and not run.failed and operation.is_retried_in(run):
+            yield replace(fault, onwards=True)
+
+    def _can_show_lost_response(self, operation: Operation, number: int) -> bool:
+        if operation.protocol == "tls":  # the proxy cannot tell a response from the handshake
+            return False
+        if operation.protocol in HTTP and not operation.is_read:
+            return True
+
+        # A call that looks like a read may still change something, but only an invariant would notice.
+        return self.has_invariants and number == 1
+
+    def _lost_responses(self, operation: Operation, number: int) -> Iterator[CallFault]:
+        fault = CallFault(operation.dependency, "drop-response", "", operation.name, number)
+        yield fault
+
+        run = self.results.get((fault,))
+        if run and not operation.is_retried_in(run) and self._is_retried_after_timeout(operation):
+            yield replace(fault, value="hang")
+
+    def _is_retried_after_timeout(self, operation: Operation) -> bool:
+        for faults, run in self.results.items():
+            is_hang = len(faults) == 1 and faults[0].action == "hang"
+            if not is_hang or not run.timeout:
+                continue
+
+            attempts = [call for call in run.hits(faults[0]) if operation.matches(call)]
+            if len(attempts) > 1:
+                return True
+        return False
