@@ -55,23 +55,55 @@ def test_the_corrected_example_passes(team):
 
 def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
     (result,) = team.results(f"pytest test_flawed.py {DEV} || [ $? = 1 ]", STORE)
-    problems = dict(re.findall(r"(?m)^- (.*)\n.*\n +replay: (pytest .*)$", result["reason"]))
-    flaws = (
-        "retries multiply",
-        "gives up on catalog",
-        "no timeout for recommendations",
-        "requires stock",
-        "not recover",
-    )
-    assert (
-        sorted(sum(flaw in problem for problem in problems) for flaw in flaws)
-        == [1] * len(problems)
-        == [1] * 5
-    )
-    [(problem, command)] = [item for item in problems.items() if "no timeout" in item[0]]
-    (replay,) = team.results(f"{command} || [ $? = 1 ]", STORE)
-    assert replay["verdict"] == "failed"
-    assert problem in replay["reason"]
+    problems = problems_of(result)
+    assert problems.keys() == {
+        ("retries", "catalog -> prices"),
+        ("timeout-order", "catalog -> prices"),
+        ("no-timeout", "frontend -> recommendations"),
+        ("required", "catalog -> stock"),
+        ("no-recovery", "catalog -> stock"),
+    }
+
+    problem = ("no-timeout", "frontend -> recommendations")
+    (replay,) = team.results(f"{problems[problem]} || [ $? = 1 ]", STORE)
+    assert problems_of(replay).keys() == {problem}
+
+
+def problems_of(result):
+    """Returns the command that replays each problem, by its cause code and its call."""
+    commands = {}
+    for finding in result["findings"]:
+        command = re.search(r"`(pytest .*)`", finding["remedy"])[1]
+        commands[finding["code"], finding["subject"]] = command
+    return commands
+
+
+def test_an_invariant_finds_the_half_finished_order_and_the_double_charge(team):
+    corrected, flawed = team.results(f"pytest test_orders.py {DEV} || [ $? = 1 ]", STORE)
+    assert corrected["verdict"] == "passed"
+    assert "not tried" not in corrected["tables"]
+
+    problems = problems_of(flawed)
+    charges_and_shipments = {
+        ("partial-work", "orders -> shipping POST /shipments/*"): "1 == 0",
+        ("duplicate-work", "orders -> payments POST /charges/*"): "2 == 1",
+    }
+    assert problems.keys() == charges_and_shipments.keys()
+
+    for problem, command in problems.items():
+        (replay,) = team.results(f"{command} || [ $? = 1 ]", STORE)
+        assert replay["verdict"] == "failed"
+        assert charges_and_shipments[problem] in replay["reason"]
+
+
+def test_searches_on_a_shared_application_do_not_affect_the_next_test(team):
+    shutil.copy(team.home / "shop" / "shared_searches.py", team.home / STORE)
+
+    results = team.results(f"pytest shared_searches.py {DEV} || [ $? = 1 ]", STORE)
+
+    verdicts = [result["verdict"] for result in results]
+    assert verdicts == ["passed", "passed", "passed", "inconclusive"]
+    assert "@invariant" in results[-1]["reason"]
 
 
 def test_faults_on_one_call(team):

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import HTTP, NotReady, Run, dependencies
-from pytest_k8sha.faults.calls.search import Search
 from pytest_k8sha.faults.calls.violations import Violations
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.edges import Need
     from pytest_k8sha.faults.calls.fault import Call, Dependency
+    from pytest_k8sha.faults.calls.search import Search
 
 MARGIN = 0.25
 """Seconds within which a service that passes a cancellation on ends its own call."""

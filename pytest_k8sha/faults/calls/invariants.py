@@ -72,7 +72,7 @@ class Invariants:
             return partial(self.add, within=within)
 
         _validate(function)
-        self._invariants.append(_Invariant(_name_of(function), function, within))
+        self._invariants.append(_Invariant(expression(function), function, within))
         self.on_add()
         return function
 
@@ -136,17 +136,7 @@ def _validate(function: Callable[[], object]) -> None:
         inspect.signature(function).bind()
     except TypeError:
         problem = "an invariant is called without arguments"
-        raise UsageError(problem, value=_name_of(function), remedy=_USAGE) from None
-
-
-def _name_of(function: Callable[[], object]) -> str:
-    if isinstance(function, partial):
-        function = function.func
-
-    name: str = getattr(function, "__name__", type(function).__name__)
-    if name == "<lambda>":
-        return expression(function) or name
-    return name
+        raise UsageError(problem, value=expression(function), remedy=_USAGE) from None
 
 
 def describe_error(error: BaseException) -> str:

@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.calls.fault import CallFault
-from pytest_k8sha.faults.calls.operations import Operation
 from pytest_k8sha.faults.calls.runs import HTTP, Faults, Run
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.operations import Operation
 
 _EACH_UP_TO = 5
 """An operation with more calls is most likely a loop, of which only the first two and the last call are broken."""
@@ -41,7 +44,11 @@ class OperationPlan:
 
         # In this order, each run makes the call that the previous run broke, which shows that its caller has recovered.
         planned.sort(key=lambda entry: entry[0])
-        for _, fault in planned:
+        faults = [fault for _, fault in planned]
+
+        # Errors are more common than lost responses, so they come first in case the search ends early.
+        faults.sort(key=lambda fault: fault.action == "drop-response")
+        for fault in faults:
             yield (fault,)
 
     def _faults_on(self, operation: Operation, number: int) -> Iterator[CallFault]:

@@ -6,9 +6,12 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.fault import Call, Dependency
 from pytest_k8sha.faults.calls.runs import HTTP, Run
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.fault import Call, Dependency
 
 _READ = re.compile(r"(?:GET|HEAD|OPTIONS) |\S+/(?:Get|List)(?![a-z])")
 """The safe methods of HTTP, and the standard methods by which a gRPC API reads."""
@@ -18,8 +21,8 @@ _READ = re.compile(r"(?:GET|HEAD|OPTIONS) |\S+/(?:Get|List)(?![a-z])")
 class Operation:
     """The calls of a dependency that have the same method and path.
 
-    ``pattern`` is ``POST /orders/*`` or ``shop.Shipping/Ship``, and ``name`` is its shortest form in a fault. With plain
-    TCP and TLS both are empty, and each connection counts as one call.
+    ``pattern`` is ``POST /orders/*`` or ``shop.Shipping/Ship``, and ``name`` is its shortest form in a fault.
+    With plain TCP and TLS both are empty, and each connection counts as one call.
     """
 
     dependency: Dependency

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.runs import Run
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.runs import Run
 
 REMEDIES = {
     "partial-work": "when this call fails, undo the earlier work, or store the call and retry it until it succeeds",
-    "duplicate-work": "send the same idempotency key with each attempt, and let the server do the work once for each key",
+    "duplicate-work": "send the same idempotency key with each attempt, and let the server do the work once per key",
     "lost-response": (
         "do not assume that a call without a response had no effect: "
         "retry it with an idempotency key, or ask the server for its result"

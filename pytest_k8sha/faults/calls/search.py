@@ -9,16 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sized
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.calls.dependency_plan import DependencyPlan
-from pytest_k8sha.faults.calls.fault import Dependency
 from pytest_k8sha.faults.calls.invariants import describe_error
 from pytest_k8sha.faults.calls.operation_plan import OperationPlan
 from pytest_k8sha.faults.calls.operations import Operation, operations_of
 from pytest_k8sha.faults.calls.runs import Faults, Run, dependencies, describe
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.fault import Dependency
 
 RECOVERY_POLL = 1.0
 _RUNS_AFTER_VIOLATION = 3

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.dependencies.edges import BLOCKING_LABEL
 from pytest_k8sha.faults.calls.operation_plan import call_numbers
 from pytest_k8sha.faults.calls.problems import REMEDIES, Problem
 from pytest_k8sha.faults.calls.runs import HTTP, Faults, Run, dependencies, describe
@@ -39,7 +40,7 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
     if need == "required" and max(attempts, default=1) > 1:
         need = "required (retried, no fallback)"
     elif need == "blocking":
-        need = "optional, but blocks when it hangs"
+        need = BLOCKING_LABEL
     elif need == "fallback":
         need = _describe_fallback(findings, dependency)
 

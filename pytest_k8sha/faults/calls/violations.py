@@ -5,14 +5,17 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 from http import HTTPStatus
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.faults.calls.fault import Call
 from pytest_k8sha.faults.calls.invariants import describe_error
 from pytest_k8sha.faults.calls.operations import Operation, operation_of, short_name
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import Faults, Run, describe
-from pytest_k8sha.faults.calls.search import Search
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.fault import Call
+    from pytest_k8sha.faults.calls.search import Search
 
 _EVENTS = {
     "partial-work": "the call {call} fails",
@@ -39,7 +42,7 @@ class Violations:
         return problems
 
     def confirm(self) -> None:
-        """Repeats the run of each problem. If the problem does not occur again, the next larger fault takes its place."""
+        """Repeats the run of each problem. If it does not occur again, the next larger fault takes its place."""
         repeated: set[Faults] = set()
         while True:
             runs = [

@@ -11,7 +11,8 @@ from pytest_k8sha.faults.calls import search as search_module
 from pytest_k8sha.faults.calls import summary
 from pytest_k8sha.faults.calls.fault import Call, CallFault, Dependency
 from pytest_k8sha.faults.calls.findings import Findings
-from pytest_k8sha.faults.calls.search import Run, Search, describe
+from pytest_k8sha.faults.calls.runs import Run, describe
+from pytest_k8sha.faults.calls.search import Search
 
 LIMIT = 30.0
 
@@ -37,6 +38,9 @@ class Application:
     def restart(self, callers):
         self.restarted += callers
         self.state.clear()
+
+    def progress(self, text):
+        pass
 
     def pods(self, _):
         return range(self.replicas)
@@ -127,10 +131,10 @@ def test_a_dependency_that_the_test_does_not_list_is_a_problem():
     assert problems(searched(Application(front=shop), required=["other -> db"]))
 
 
-def test_an_optional_call_without_a_timeout_is_required():
+def test_an_optional_call_without_a_timeout_is_blocking():
     findings = searched(Application(front=lambda call, _: call("stats", timeout=math.inf) or True))
     assert (needs(findings), problems(findings)) == (
-        {"stats": "required"},
+        {"stats": "blocking"},
         {("no-timeout", "stats")},
     )
 
