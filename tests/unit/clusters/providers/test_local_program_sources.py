@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import socket
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,7 +24,6 @@ from pytest_k8sha.clusters.providers.local.components import (
     server_gates,
 )
 from pytest_k8sha.clusters.providers.local.programs import EtcdTools, Finder
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.settings import Settings
 
@@ -177,7 +177,7 @@ def test_snapshots_want_a_newer_etcd(settings: Settings, tmp_path: Path) -> None
 
 @pytest.mark.parametrize("why", ["refused", "no such name"])
 def test_no_network(settings: Settings, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
-    """Where no server answers, every program goes on to the next way within two seconds. Nothing is sent anywhere: the
+    """Where no server answers, every program goes on to the next way without a retry. Nothing is sent anywhere: the
     port is closed, and no name is looked up."""
 
     def unknown(*_: object, **__: object) -> None:
@@ -188,10 +188,15 @@ def test_no_network(settings: Settings, monkeypatch: pytest.MonkeyPatch, why: st
         monkeypatch.setattr(socket, "getaddrinfo", unknown)
         mirror = "http://mirror.invalid"
     monkeypatch.setattr(download, "_platform", lambda: ("linux", "amd64"))
-    deadline = clock.Deadline(2.0)
+    opened = Mock(wraps=download._open)
+    monkeypatch.setattr(download, "_open", opened)
+
     with pytest.raises(ProgramUnavailable, match="cannot be read"):
         Finder(dataclasses.replace(settings, mirror=mirror), "1.36.3", progress=print).all()
-    assert not deadline.passed
+
+    urls = [call.args[0] for call in opened.call_args_list]
+    assert urls
+    assert len(urls) == len(set(urls))
 
 
 def test_the_plan(settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
