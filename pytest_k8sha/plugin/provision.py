@@ -221,14 +221,18 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
             "nodes": capabilities.counts.get("nodes", 0),
             "capabilities": capabilities.as_dict(),
         }
-        for image in dict.fromkeys([*order.build, *order.images]):
+        images = dict.fromkeys([*order.build, *order.images])
+        for number, image in enumerate(images, start=1):
             step = f"could not load the image {image}"
-            session.progress(f"{name}: copying the image {image} to the nodes")
+            session.progress(
+                f"{name}: copying image {number} of {len(images)} to the nodes: {image}"
+            )
             cluster.load_image(image, order.build.get(image))
 
         if order.apply:
             step = "could not apply the manifests of `apply`"
             session.progress(f"{name}: applying the manifests of the fleet file")
+            cluster.node_images.progress = session.progress
             _apply(cluster, [Path(p) for p in order.apply])
 
         for tenant in session.models.prepare(order.tenants):

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -15,7 +16,7 @@ from pytest_k8sha.core.errors import ImpactRefused, K8shaError, UsageError
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.clusters.providers.base import ClusterState, Progress
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -51,6 +52,8 @@ class NodeImages:
         """The builds that the nodes already had before the local container engine retagged any image."""
         self.problems: dict[str, str] = {}
         """Why each image that failed to load did so."""
+        self.progress: Progress = lambda _: None
+        """Gets a line before each image is built or copied."""
 
     def _images(self) -> _Images | None:
         images = getattr(self._provider, "images", None)
@@ -71,9 +74,10 @@ class NodeImages:
             problem = f"copying an image to the nodes has the impact exercise, above the ceiling of {self._state.name}"
             raise ImpactRefused(problem, value=str(self._ceiling))
         if build:
+            self.progress(f"{self._state.name}: building the image {image}")
             images.engine.build(image, build, timeout=BUILD)
 
-        self._copy(images, image)
+        self._copy(images, image, number=1, total=1)
 
     def load_named(self, manifests: Iterable[Mapping[str, Any]]) -> None:
         """Copies the images that the manifests name and the local container engine has. The nodes must already have any
@@ -85,28 +89,59 @@ class NodeImages:
         if images is None:
             return
 
+        outdated = []
         for name in names:
-            try:
-                if images.engine.image(name):
-                    self._copy(images, name, only_new=True)
-            except K8shaError as error:
-                # The nodes may be able to pull it; if not, a wait reports this.
-                self.problems[name] = str(error)
+            with self._noting_problem(name):
+                if self._is_outdated(images, name):
+                    outdated.append(name)
 
-    def _copy(self, images: _Images, image: str, *, only_new: bool = False) -> None:
-        """Copies the image unless any process has already copied this build. With ``only_new``, also skips an image
-        that the nodes had from the start."""
+        for number, name in enumerate(outdated, start=1):
+            with self._noting_problem(name):
+                self._copy(images, name, number=number, total=len(outdated))
+
+    @contextmanager
+    def _noting_problem(self, image: str) -> Iterator[None]:
+        try:
+            yield
+        except K8shaError as error:
+            # The nodes may be able to pull it; if not, a wait reports this.
+            self.problems[image] = str(error)
+
+    def _is_outdated(self, images: _Images, image: str) -> bool:
+        """Whether the local container engine has a build of the image that the nodes may lack."""
+        details = images.engine.image(image)
+        if not details:
+            return False
+
+        build = str(details.get("Id", ""))
+        copied = self._copied_builds()
+        on_nodes = copied.get(image) or self._unchanged.get(image)
+        if build and build == on_nodes:
+            return False
+        if image in copied or images.may_differ(image):
+            return True
+
+        self._unchanged[image] = build
+        return False
+
+    def _copy(self, images: _Images, image: str, *, number: int, total: int) -> None:
+        """Copies the image unless any process has already copied this build."""
         build = str(images.engine.image(image).get("Id", ""))
         with FileLock(self._record.with_suffix(".lock"), timeout=BUILD):
-            builds = json.loads(self._record.read_text()) if self._record.exists() else {}
-            copied = builds.get(image) or (self._unchanged.get(image) if only_new else None)
-            if build and copied == build:
-                return
-            if only_new and image not in builds and not images.may_differ(image):
-                self._unchanged[image] = build
+            builds = self._copied_builds()
+            if build and builds.get(image) == build:
                 return
 
+            self.progress(
+                f"{self._state.name}: copying image {number} of {total} to the nodes: {image}"
+            )
             images.load(image)
             files.write(self._record, json.dumps({**builds, image: build}))
 
         self.problems.pop(image, None)
+
+    def _copied_builds(self) -> dict[str, str]:
+        """Reads `RECORD`. That needs no lock, because the file is replaced atomically."""
+        if not self._record.exists():
+            return {}
+        return dict(json.loads(self._record.read_text()))

@@ -9,10 +9,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import commands, processes, temporary
+from pytest_k8sha.core import clock, commands, processes, temporary
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
+from pytest_k8sha.systems.kind.creation_progress import CreationProgress
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.systems.kind.engine import Engine
 
 KIND = "kind"
@@ -22,6 +24,7 @@ _ANSWER = 30.0
 _DELETE = 90.0
 _LOAD = 300.0
 _GRACE = 5.0
+_LOG_INTERVAL = 0.5
 _TAIL = 4000
 _MISSING_CONTENT = re.compile(r"content digest \S+ not found")
 """Docker's containerd image store exports the index of all platforms with the layers of only one, and kind imports all
@@ -60,7 +63,15 @@ class Kind:
         self.engine = engine
 
     def create(
-        self, cluster: str, *, kubeconfig: Path, config: Path, image: str, log: Path, timeout: float
+        self,
+        cluster: str,
+        *,
+        kubeconfig: Path,
+        config: Path,
+        image: str,
+        log: Path,
+        timeout: float,
+        progress: Progress = lambda _: None,
     ) -> None:
         """Creates a cluster, and retains its nodes on failure so that their logs can be read. Does not wait for the
         nodes: kind would start kubectl in a loop without a pause, which slows the start.
@@ -86,8 +97,13 @@ class Kind:
             cwd=log.parent,
             die_with_parent=True,
         )
+        steps = CreationProgress(log, before, progress)
+        deadline = clock.Deadline(timeout)
+        code = None
         try:
-            code = program.wait(timeout)
+            while code is None and not deadline.passed:
+                code = program.wait(min(_LOG_INTERVAL, deadline.left))
+                steps.report()
         finally:
             program.end(_GRACE)
 

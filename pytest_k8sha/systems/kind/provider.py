@@ -23,6 +23,7 @@ from pytest_k8sha.clusters.providers.base import (
     Request,
 )
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
+from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import clock, files, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, StartFailed
 from pytest_k8sha.extension import (
@@ -309,6 +310,7 @@ class KindProvider(Provider):
                     image=image,
                     log=log,
                     timeout=deadline.left,
+                    progress=request.progress,
                 )
                 break
             except ProgramFailed as error:
@@ -325,7 +327,7 @@ class KindProvider(Provider):
                 f"{kind.engine.name} shows no node container of the cluster that kind created"
             )
 
-        request.progress(f"waiting for {node_count} nodes")
+        request.progress("waiting for the nodes to become Ready")
         left = max(deadline.left, 5.0)
         goal = f"{node_count} nodes are Ready"
         wait.eventually(
@@ -344,7 +346,12 @@ class KindProvider(Provider):
             timeout=left,
         )
 
+        step = "waiting for DNS and the other system pods"
+        request.progress(step)
+        reporter = ProgressReporter(request.progress, step)
+
         def unready() -> list[str]:
+            reporter.passes()
             _request_probes(client)
             return _unready(client)
 

@@ -86,3 +86,21 @@ def test_where_no_image_is_copied(tmp_path: Path) -> None:
     assert engine.copied == []
     with pytest.raises(UsageError, match="push it to a registry"):
         nodes(object(), tmp_path).load("shop:dev")
+
+
+def test_each_copy_is_announced_with_its_number_and_the_total(tmp_path: Path) -> None:
+    """The total leaves out the images that the nodes have or must pull. A failed copy does not stop the next."""
+    engine = Engine(cart="broken", mail="new")
+    images = nodes(engine, tmp_path)
+    images.load("shop:dev")
+    lines: list[str] = []
+    images.progress = lines.append
+
+    containers = [{"image": name} for name in ("shop:dev", "cart", "redis", "mail")]
+    images.load_named([{"kind": "Pod", "spec": {"containers": containers}}])
+
+    cart, mail = lines
+    assert "1 of 2" in cart
+    assert "2 of 2" in mail
+    assert mail.endswith("mail")
+    assert engine.copied == ["first", "new"]

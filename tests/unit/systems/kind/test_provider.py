@@ -4,6 +4,7 @@ the real ones; tests/kind has those)."""
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,6 +20,7 @@ from pytest_k8sha.clusters.spec import from_options
 from pytest_k8sha.core.errors import EnvironmentFailure, StartFailed, UsageError
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.systems.kind import frozen_cgroups, node_image, preflight, provider
+from pytest_k8sha.systems.kind.creation_progress import CreationProgress
 from pytest_k8sha.systems.kind.engine import Engine
 from pytest_k8sha.systems.kind.faults import KindFaults
 from pytest_k8sha.systems.kind.provider import MARK_FILE, KindProvider
@@ -136,6 +138,40 @@ def test_a_creation_that_fails_leaves_nothing(fakes: Fakes, tmp_path: Path) -> N
     assert fakes.containers == []
     assert not (request.place / MARK_FILE).exists()
     assert len(fakes.calls("kind create")) == 1
+
+
+def test_the_steps_of_kind_are_reported(fakes: Fakes, tmp_path: Path) -> None:
+    """Each is reported once, without its emoji."""
+    fakes.switch(
+        "fails",
+        " • Preparing nodes 📦 📦   ...\n ✓ Preparing nodes 📦\n • Installing CNI 🔌  ...\n",
+    )
+    lines: list[str] = []
+    request = replace(kind_fakes.order(tmp_path), progress=lines.append)
+
+    with pytest.raises(StartFailed):
+        KindProvider().create(request)
+
+    assert lines.count("preparing nodes") == lines.count("installing CNI") == 1
+
+
+def test_a_long_step_of_kind_reports_its_duration(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The steps of an earlier attempt, and a line that is only partly written, are not reported."""
+    monkeypatch.setattr("pytest_k8sha.clusters.providers.local.progress.EVERY", 0.0)
+    earlier = " • Installing CNI 🔌  ...\n".encode()
+    log = tmp_path / "log"
+    log.write_bytes(earlier + " • Preparing nodes 📦  ...\n • Writ".encode())
+    lines: list[str] = []
+    steps = CreationProgress(log, len(earlier), lines.append)
+
+    steps.report()
+    steps.report()
+
+    start, *durations = lines
+    assert start == "preparing nodes"
+    assert [line.startswith(f"{start}: ") for line in durations] == [True, True]
 
 
 def test_a_node_image_that_cannot_be_pulled_is_the_cause(fakes: Fakes, tmp_path: Path) -> None:
