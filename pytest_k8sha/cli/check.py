@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import re
 import sys
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.check_selection import select
 from pytest_k8sha.cli.run_request import REHEARSE_PATCHES, RunRequest
-from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.whatif.selection import WhatIf
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.kube.kubeconfig import Context
 
 
 @click.command("check")
@@ -87,13 +91,14 @@ def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
     from pytest_k8sha.clusters.kube import kubeconfig
 
     requested = dict.fromkeys(contexts or [""])  # an empty name means the current context
-    resolved = [kubeconfig.load(file, name).name for name in requested]
+    resolved = [kubeconfig.load(file, name) for name in requested]
     file_option = f",kubeconfig={file.absolute()}" if file else ""
     remedy = "list the clusters in a fleet file, and use --fleet"
 
     values: dict[str, str] = {}
-    for context in resolved:
-        name = cluster_name(context)
+    for loaded in resolved:
+        context = loaded.name
+        name = _kept_name(loaded) or cluster_name(context)
         if name in values:
             raise UsageError(f"two contexts would be called {name}", value=context, remedy=remedy)
         if "," in f"{context}{file}":  # it separates the keys of --cluster
@@ -103,6 +108,22 @@ def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
         alias = "" if name == context else f" as {name}"
         console.note(f"checking the context {context}{alias}, read-only")
     return tuple(values.values())
+
+
+def _kept_name(context: Context) -> str:
+    """Returns the name of the kept cluster that a context belongs to, as pytest uses it. Empty if there is none."""
+    from pytest_k8sha.clusters.kube import kubeconfig
+    from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
+    from pytest_k8sha.core.settings import Settings
+
+    for file in Settings.from_environment().fleets.glob(f"*/{STATE_FILE}"):
+        with suppress(K8shaError):  # a damaged kept cluster must not prevent the check of another
+            state = ClusterState.load(file.parent)
+            if not state.made or state.context != context.name:
+                continue
+            if kubeconfig.load(state.kubeconfig, state.context).server == context.server:
+                return state.name
+    return ""
 
 
 def cluster_name(context: str) -> str:

@@ -9,7 +9,9 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.check import cluster_name
 from pytest_k8sha.cli.run_request import RunRequest
+from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.spec import NAME
+from pytest_k8sha.core.settings import Settings
 
 EKS = "arn:aws:eks:eu-west-1:111122223333:cluster/prod"
 
@@ -23,6 +25,7 @@ def check(tmp_path, monkeypatch):
         yaml.safe_dump({"current-context": EKS, "contexts": contexts, "clusters": clusters})
     )
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
     requests = []
     monkeypatch.setattr(RunRequest, "execute", lambda self, _: (requests.append(self) or 1, None))
     return lambda *arguments: (CliRunner().invoke(app, ["check", *arguments]), requests)
@@ -61,3 +64,17 @@ def test_an_unclear_cluster_starts_no_run(check, arguments):
 def test_each_context_gives_a_valid_cluster_name(context, expected):
     assert cluster_name(context) == expected
     assert NAME.fullmatch(expected)
+
+
+@pytest.mark.parametrize(("server", "name"), [("127.0.0.1:1", "kept"), ("127.0.0.1:2", "dev")])
+def test_a_kept_cluster_has_the_name_that_pytest_uses(check, tmp_path, server, name):
+    """A context with the same name and another server is another cluster."""
+    place = Settings.from_environment().fleets / "kept"
+    place.mkdir(parents=True)
+    kubeconfig = place / "kubeconfig"
+    kubeconfig.write_text((tmp_path / "config").read_text().replace("127.0.0.1:1", server))
+    ClusterState("kept", "kind", str(place), str(kubeconfig), context="dev", made=True).save()
+
+    _, (request,) = check("--context=dev")
+
+    assert request.cluster == (f"{name}=context:dev",)
