@@ -174,7 +174,7 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--k8sha-out",
         metavar="DIR",
-        help="write the record (record.jsonl) and the report (index.html) into DIR",
+        help="write the record (record.jsonl) and the report (index.html) into DIR; a record there is continued",
     )
     group.addoption(
         "--k8sha-record",

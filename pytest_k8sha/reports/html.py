@@ -223,7 +223,7 @@ def document(template: str, footer: str, **context: Any) -> str:
 
 def render_summary(model: ReportModel, comparison: Comparison | None = None) -> str:
     """Returns the printable summary: the outcome, the to-do list, the totals and the failed checks."""
-    run_ids = [run.id for run in model.runs]
+    run_ids = [run.id for run in model.current_runs]
     runs = labels.listed(run_ids, 2) if run_ids else "unknown"
     critical = [group for group in model.open_failures if group.severity == "critical"]
     other = [group for group in model.open_failures if group.severity != "critical"]

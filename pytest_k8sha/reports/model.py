@@ -464,6 +464,20 @@ class ReportModel:
         )
 
     @property
+    def current_runs(self) -> list[RunView]:
+        """The last run, and the others of which a result still counts, the latest first."""
+        counted = {result.run for result in self.results}
+        earlier = [run for run in self.runs[:-1] if run.id in counted]
+        return [*self.runs[-1:], *reversed(earlier)]
+
+    @property
+    def carried_over(self) -> int:
+        """How many results of a continued record are from before its last run. 0 for a report of several records."""
+        if len(self.digests) != 1 or not self.runs:
+            return 0
+        return sum(result.run != self.runs[-1].id for result in self.results)
+
+    @property
     def crashed(self) -> bool:
         return any(run.crashed for run in self.runs)
 

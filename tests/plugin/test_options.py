@@ -150,6 +150,21 @@ def test_continued_record(inner: Inner) -> None:
     assert len(inner.lines("run.end")) == 2
 
 
+def test_the_header_names_only_the_runs_whose_results_count(inner: Inner) -> None:
+    """The second run replaces all results of the first, and the third only one of the second."""
+    inner.write("def test_a(run): pass\ndef test_b(run): pass\n")
+    inner.run()
+    inner.run()
+    inner.run("-k", "test_b")
+
+    first, second, third = (start["run"] for start in inner.lines("run.start"))
+    header, _, rest = inner.record.with_name("index.html").read_text().partition("</header>")
+    assert first not in header
+    assert first in rest
+    assert header.index(third) < header.index(second)
+    assert "includes 1 result " in header
+
+
 def test_help(inner: Inner) -> None:
     """Every option is explained under its own heading."""
     text = inner.pytester.runpytest_inprocess("--help").stdout.str()
