@@ -39,7 +39,8 @@ class Users(Protocol):
 
     @property
     def failed(self) -> int:
-        """The number of requests that timed out, had no 2xx status, or lacked the expected text."""
+        """The number of requests that timed out, had no 2xx status, or lacked the expected text. A gRPC call needs
+        the status OK, and a health check also SERVING."""
 
     @property
     def downtime(self) -> float:
@@ -73,6 +74,8 @@ class TrafficSpec:
     timeout: float
     standby: Any
     tunnel: bool
+    protocol: str = ""
+    request: bytes = b""
 
 
 class FaultInjector(Protocol):
@@ -134,6 +137,8 @@ class ResilienceVerbs(Verbs):
         timeout: float = 2.0,
         standby: Self | None = None,
         tunnel: bool = False,
+        protocol: str = "",
+        request: bytes = b"",
     ) -> AbstractContextManager[Users]:
         """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
         results::
@@ -144,6 +149,10 @@ class ResilienceVerbs(Verbs):
 
         The requests start before the block, and last until the pods that it replaced have terminated. With
         ``standby``, a request that this cluster does not answer goes to the same Service there.
+
+        ``protocol`` is ``http`` or ``grpc``; by default it is detected from the Service and its pods. gRPC calls the
+        health service, or the method that ``path`` names, such as ``/shop.Catalog/GetProduct``, with the serialized
+        message ``request``.
 
         Raises `Inconclusive` if requests fail before the block, or were not sent continuously.
         """
@@ -160,6 +169,8 @@ class ResilienceVerbs(Verbs):
             timeout,
             standby,
             tunnel,
+            protocol,
+            request,
         )
         return self._test().traffic(spec)
 
@@ -252,8 +263,9 @@ class ResilienceVerbs(Verbs):
                     time.sleep(5)
             assert users.failed == 0
 
-        The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. Raises `Inconclusive` if a fault affected
-        no call.
+        The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. It can also select single calls: with
+        ``orders -> payments POST /charges call 1 drop-response``, the server handles the first such request, and its
+        response is lost. Raises `Inconclusive` if a fault affected no call.
         """
         return self._test().break_calls((fault, *further), namespace)
 

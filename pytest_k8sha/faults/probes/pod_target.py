@@ -74,7 +74,7 @@ def check_askable(target: Target) -> None:
     if kind_name not in KINDS:
         schemes = [f"{kind}://…" for kind in KINDS]
         raise UsageError(
-            "a probe from a pod does not support TLS", value=target.url, allowed=schemes
+            "a probe from a pod does not support TLS or gRPC", value=target.url, allowed=schemes
         )
 
     if kind_name != "http" and (target.expect or target.instance):

@@ -19,7 +19,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeVar
 
 from pytest_k8sha.clusters.kube.http_response import read
 from pytest_k8sha.core import trust_store
@@ -39,6 +39,8 @@ LONGEST = 1_000_000
 """The most bytes of a response that are read; a longer one is truncated."""
 
 NONCE = "{nonce}"
+
+_P = TypeVar("_P", bound=asyncio.Protocol)
 
 
 @dataclass
@@ -128,6 +130,19 @@ class Address:
     """If set, connections rotate through `SOURCE_PORTS`. The kernel may reuse a port within seconds, and a node's
     conntrack entry would then route the new connection to the old connection's dead pod."""
 
+    @classmethod
+    def of(cls, order: Mapping[str, Any]) -> Address:
+        """Returns the address of an HTTP or gRPC target."""
+        address = cls(
+            order["host"],
+            order["port"],
+            fresh=order.get("fresh", False),
+            found=list(order.get("addresses") or ()),
+        )
+        if order.get("rotate_ports"):
+            address.source_index = secrets.randbelow(len(SOURCE_PORTS))
+        return address
+
     def source(self, host: str) -> tuple[str, int] | None:
         """Returns the source address for the next connection; None lets the kernel choose."""
         if self.source_index is None or ":" in host:
@@ -159,29 +174,32 @@ async def talk(
     tls: ssl.SSLContext | None = None,
 ) -> tuple[bool, bytearray]:
     """Sends a request on a new connection. Returns whether the response was complete, and the response."""
+    _, conversation = await connect(address, lambda: Conversation(request, is_complete), tls)
+    try:
+        return await conversation.ended, conversation.data
+    finally:
+        conversation.close()
+
+
+async def connect(
+    address: Address, new_protocol: Callable[[], _P], tls: ssl.SSLContext | None
+) -> tuple[asyncio.Transport, _P]:
+    """Connects to the first IP address of a target that accepts the connection."""
     loop = asyncio.get_running_loop()
     name = address.host if tls else None
     error: OSError | None = None
     for host in await address.hosts():
-        conversation = Conversation(request, is_complete)
         try:
-            source = address.source(host)
-            await loop.create_connection(
-                lambda c=conversation: c,
+            return await loop.create_connection(
+                new_protocol,
                 host,
                 address.port,
                 ssl=tls,
                 server_hostname=name,
-                local_addr=source,
+                local_addr=address.source(host),
             )
         except OSError as caught:
             error = caught  # like a browser, try the next address
-            continue
-
-        try:
-            return await conversation.ended, conversation.data
-        finally:
-            conversation.close()
 
     raise error or OSError(f"{address.host} has no address")
 
@@ -194,16 +212,8 @@ class Web:
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._order = order
-        self._address = Address(
-            order["host"],
-            order["port"],
-            fresh=order.get("fresh", False),
-            found=list(order.get("addresses") or ()),
-        )
-        if order.get("rotate_ports"):
-            self._address.source_index = secrets.randbelow(len(SOURCE_PORTS))
-
-        self._tls = _tls_context(order) if order["kind"] == "https" else None
+        self._address = Address.of(order)
+        self._tls = tls_context(order) if order["kind"] == "https" else None
         head = {
             "Host": order["host_header"],
             "User-Agent": "pytest-k8sha probe",
@@ -453,7 +463,7 @@ def _instance_of(where: str, headers: Mapping[str, str], body: str) -> str:
     return str(value)
 
 
-def _tls_context(config: Mapping[str, Any]) -> ssl.SSLContext:
+def tls_context(config: Mapping[str, Any]) -> ssl.SSLContext:
     context = trust_store.client_context(cafile=config["ca"] or None)
     if not config["verify"]:
         context.check_hostname = False

@@ -47,8 +47,8 @@ class WithStandby:
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._order = order
-        self._primary = Web(order)
-        self._standby = Web({**order, **order["standby"]})
+        self._primary = asker({**order, "standby": None})
+        self._standby = asker({**order, **order["standby"], "standby": None})
 
     async def ask(self, nonce: str) -> Result:
         with suppress(OSError):  # TimeoutError is one
@@ -82,6 +82,11 @@ def asker(order: Mapping[str, Any]) -> Asker:
         return WithStandby(order)
     if order.get("held"):
         return Held(order)
+
+    if order["kind"] in {"grpc", "grpcs"}:
+        from pytest_k8sha.faults.probes.grpc_client import GrpcClient  # it imports hpack
+
+        return GrpcClient(order)
     return kinds[order["kind"]](order)
 
 

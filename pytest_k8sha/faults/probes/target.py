@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -17,15 +18,21 @@ if TYPE_CHECKING:
 NONCE = "{nonce}"
 """A placeholder for a value unique to each request, in the URL, the headers, ``send`` and ``expect``."""
 
-_SCHEMES = ("http", "https", "tcp", "dns")
-_PORTS = {"http": 80, "https": 443, "dns": 53}
+HEALTH_CHECK = "/grpc.health.v1.Health/Check"
+
+_GRPC_METHOD = re.compile(r"/?[\w.]+/\w+", re.ASCII)
+_MAX_GRPC_REQUEST = 16_000
+"""Bytes. Such a request fits into one HTTP/2 frame."""
+
+_SCHEMES = ("http", "https", "grpc", "grpcs", "tcp", "dns")
+_PORTS = {"http": 80, "https": 443, "grpc": 80, "grpcs": 443, "dns": 53}
 _INSTANCE = ("body", "header:NAME", "json:FIELD.FIELD")
 
 
 @dataclass(frozen=True)
 class Target:
-    """What a probe requests, and which responses count as a success. ``url`` is ``http(s)://…``, ``tcp://HOST:PORT`` or
-    ``dns://SERVER[:PORT]/NAME?type=A``.
+    """What a probe requests, and which responses count as a success. ``url`` is ``http(s)://…``, ``tcp://HOST:PORT``,
+    ``grpc(s)://HOST:PORT[/PACKAGE.SERVICE/METHOD]`` or ``dns://SERVER[:PORT]/NAME?type=A``.
 
     For example::
 
@@ -37,6 +44,9 @@ class Target:
     header or ``send`` must be echoed, which exposes cached or misrouted responses. ``instance`` says where a response
     names its sender: ``body``, ``header:NAME`` or ``json:FIELD.FIELD``; a response without it is wrong. Alternatively,
     ``parse`` validates an HTTP response and returns the instance, or None if it is wrong.
+
+    A gRPC call succeeds if its status is OK and its serialized response contains ``expect``. Without a method, the
+    health service is called, and must report SERVING. ``headers`` are sent as metadata.
 
     A name is resolved once, when the probe starts: use ``dns://`` to probe names, and ``fresh`` for an HTTP service
     that fails over by DNS. ``ca`` is a file with the CA certificates of an ``https`` target; ``verify=False`` accepts
@@ -61,6 +71,9 @@ class Target:
 
     unseen: str = ""
     """What may fail for users while this target succeeds, and how to detect it. If set, no error rate passes."""
+
+    request: bytes = field(default=b"", kw_only=True, repr=False)
+    """The serialized request message of a gRPC call. The default is a message in which no field is set."""
 
     relayed: ClassVar[bool] = False
     """Whether an agent sends the requests for the probe. Latencies then include the round trip to the agent."""
@@ -95,6 +108,8 @@ class Target:
             return config | {"send": self.send}
         if parts.scheme == "dns":
             return config | self._dns_question(parts)
+        if parts.scheme in {"grpc", "grpcs"}:
+            return config | self._grpc_call(parts)
         return config | self._http_request(parts)
 
     def _parse(self) -> tuple[SplitResult, int]:
@@ -125,6 +140,10 @@ class Target:
             raise UsageError("the probe's CA file does not exist", value=str(self.ca))
         if self.held and scheme not in {"http", "https"}:
             raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
+        if self.request and scheme not in {"grpc", "grpcs"}:
+            raise UsageError(
+                "`request` applies to gRPC only", value=self.name, allowed=["grpc://…", "grpcs://…"]
+            )
 
         if not self.instance or self.instance == "body":
             return
@@ -146,6 +165,38 @@ class Target:
         if kind not in {"A", "AAAA"}:
             raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
         return {"question": name, "type": kind}
+
+    def _grpc_call(self, parts: SplitResult) -> dict[str, Any]:
+        method = parts.path.rstrip("/") or HEALTH_CHECK
+        if parts.query or not _GRPC_METHOD.fullmatch(method):
+            raise UsageError(
+                "the path of a gRPC target must be a method, without a query",
+                value=parts.path,
+                remedy="write /PACKAGE.SERVICE/METHOD, or leave out the path to call the health service",
+            )
+
+        if not isinstance(self.request, bytes):
+            raise UsageError(
+                "the gRPC request must be bytes",
+                value=type(self.request).__name__,
+                remedy="pass request=message.SerializeToString()",
+            )
+        if len(self.request) > _MAX_GRPC_REQUEST:
+            raise UsageError(
+                "the gRPC request is too long",
+                value=len(self.request),
+                allowed=[f"up to {_MAX_GRPC_REQUEST} bytes"],
+            )
+
+        has_nonce = any(NONCE in str(text) for text in [self.expect, *self.headers.values()])
+        if self.instance or self.parse or has_nonce:
+            raise UsageError(
+                f"a gRPC target does not support `instance`, `parse` or {NONCE}",
+                value=self.name,
+                remedy="check the response with expect=TEXT",
+            )
+
+        return self._http_request(parts) | {"path": method, "request": self.request.hex()}
 
     def _http_request(self, parts: SplitResult) -> dict[str, Any]:
         path = parts.path or "/"

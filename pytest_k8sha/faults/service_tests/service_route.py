@@ -127,7 +127,7 @@ class ServiceRoute:
                 address = HOST, stack.enter_context(self._tunnel(node_port)).port
             yield address
 
-    def explain_silence(self) -> str:
+    def explain_silence(self, *, is_grpc: bool = False) -> str:
         """Returns what to check when the Service does not respond."""
         if not any(map(is_serving, pods_of(self.cluster.client, self.service))):
             return f"no ready pod has the labels of the Service's selector, {self.service['spec']['selector']}"
@@ -135,6 +135,11 @@ class ServiceRoute:
             return (
                 "check the path and the targetPort; if a NetworkPolicy admits only the ingress controller, send the "
                 "traffic to that controller's Service with host=…"
+            )
+        if is_grpc:
+            return (
+                "the requests used gRPC: check the targetPort of the Service; "
+                'pass ca=FILE if the port uses TLS, or protocol="http" if it serves HTTP'
             )
         return "give a path that the service answers, and check the targetPort of the Service"
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
@@ -17,17 +18,20 @@ from pytest_k8sha.faults.probes.outage import LEAST, Fault
 from pytest_k8sha.faults.probes.sample import Sample, completed
 from pytest_k8sha.faults.probes.summary import summary
 from pytest_k8sha.faults.probes.target import Target
+from pytest_k8sha.faults.service_tests import grpc_detection
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute, await_termination
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.resilience_verbs import TrafficSpec
     from pytest_k8sha.rules.judge import Judge
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
+PROTOCOLS = ("http", "grpc")
 SUCCESS = tuple(range(200, 300))
 """Excludes redirects: a proxy or a login page sends one whether or not the service is up."""
 PROPAGATION = 3.0
@@ -72,11 +76,16 @@ class Traffic:
             not_ready = [
                 cluster.await_applied() for cluster in (self._cluster, spec.standby) if cluster
             ]
-            subject = f"service/{self.routes[0].name}" if self.routes else target.name
+            subject = target.name
+            if self.routes:
+                target = self._with_protocol(target)
+                suffix = " (gRPC)" if _is_grpc(target) else ""
+                subject = f"service/{self.routes[0].name}{suffix}"
+
             probe = self.probe = start_probe(target, rate=spec.rate, timeout=spec.timeout, settle=0)
             users = self.users = MeasuredUsers(subject, spec.rate)
             measurement.add_probe(probe)
-            self._await_steady(subject, not_ready)
+            self._await_steady(target, subject, not_ready)
             block = Fault("the test's own changes", clock.now())
             yield users
             for route in self.routes:
@@ -109,8 +118,10 @@ class Traffic:
             "ca": ca,
         }
         if isinstance(target, Target) or (isinstance(target, str) and "://" in target):
-            service_only = ["path", "port", "host", "namespace", "standby", "tunnel"]
-            service_only += ["headers", "expect", "ca"] if isinstance(target, Target) else []
+            service_only = ["path", "port", "host", "namespace", "standby", "tunnel", "protocol"]
+            service_only += (
+                ["headers", "expect", "ca", "request"] if isinstance(target, Target) else []
+            )
             ignored = [name for name in service_only if getattr(spec, name)]
             if ignored:
                 raise UsageError(
@@ -118,9 +129,15 @@ class Traffic:
                 )
             if isinstance(target, Target):
                 return target
-            return Target(target, **options)
+            return Target(target, request=spec.request, **options)
         if spec.standby is self._cluster:
             raise UsageError("the standby must be another cluster", value=self._cluster.name)
+        if spec.protocol not in {"", *PROTOCOLS}:
+            raise UsageError("unknown protocol", value=spec.protocol, allowed=PROTOCOLS)
+        if spec.request and spec.protocol == "http":
+            raise UsageError(
+                "`request` applies to gRPC only", remedy='leave it out, or pass protocol="grpc"'
+            )
 
         route = self._route(stack, self._cluster)
         if spec.standby:
@@ -132,6 +149,33 @@ class Traffic:
         scheme = "https" if ca or primary.entry["port"] == 443 else "http"
         return _RoutedTarget(f"{scheme}://{host}/{path.lstrip('/')}", route=route, **options)
 
+    def _with_protocol(self, http: Target) -> Target:
+        """Returns the HTTP target of a Service, or its gRPC equivalent if the test or the Service asks for that."""
+        spec = self._spec
+        if spec.protocol == "http":
+            return http
+
+        route = self.routes[0]
+        pods = pods_of(self._cluster.client, route.service)
+        grpc_probe = grpc_detection.find_probe(route.entry, pods)
+        if spec.protocol == "grpc" or spec.request:
+            return self._as_grpc(http, grpc_probe)
+        if not grpc_probe and not grpc_detection.is_declared(route.entry):
+            return http
+
+        try:
+            grpc = self._as_grpc(http, grpc_probe)
+        except UsageError:  # the arguments fit only HTTP, such as the path /healthz
+            return http
+        return grpc_detection.choose(http, grpc, timeout=spec.timeout, settle=SETTLE)
+
+    def _as_grpc(self, http: Target, grpc_probe: Object | None) -> Target:
+        method = self._spec.path.lstrip("/")
+        request = self._spec.request
+        if not method and not request:
+            request = grpc_detection.health_request(grpc_probe)
+        return replace(http, url=f"{grpc_detection.base_url(http)}/{method}", request=request)
+
     def _route(self, stack: ExitStack, cluster: Cluster) -> dict[str, Any]:
         spec = self._spec
         cluster.require_real_pods("traffic")
@@ -141,7 +185,7 @@ class Traffic:
         self.routes.append(route)
         return {"addresses": [host], "port": port, "cluster": cluster.name, "rotate_ports": True}
 
-    def _await_steady(self, subject: str, not_ready: Sequence[str]) -> None:
+    def _await_steady(self, target: Target, subject: str, not_ready: Sequence[str]) -> None:
         """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
         delay."""
         probe = self.probe
@@ -184,9 +228,25 @@ class Traffic:
                         *not_ready,
                     ]
                 ).strip(),
-                remedy=self.routes[0].explain_silence()
-                if self.routes
-                else "make it answer with a status of 2xx",
+                remedy=self._remedy(target),
             ) from None
 
         probe.began = steady[0].sent
+
+    def _remedy(self, target: Target) -> str:
+        """Returns what to do about a target that does not answer steadily."""
+        remedy = grpc_detection.remedy(
+            target, is_service=bool(self.routes), timeout=self._spec.timeout
+        )
+        if remedy:
+            return remedy
+
+        if self.routes:
+            return self.routes[0].explain_silence(is_grpc=_is_grpc(target))
+        if _is_grpc(target):
+            return "check that the port serves gRPC: grpcs:// uses TLS, and grpc:// does not"
+        return "make it answer with a status of 2xx"
+
+
+def _is_grpc(target: Target) -> bool:
+    return target.url.startswith(("grpc://", "grpcs://"))
