@@ -202,19 +202,26 @@ def examine(session: Session, case: Case) -> diagnostics.Diagnosis | None:
     """Collects the cluster's state after a check failed. Returns None if it cannot be read."""
     findings = [f for f in case.judge.findings if f.verdict is Verdict.FAILED]
     personas = [persona for tenant in _tenants(case) for persona in tenant.personas.values()]
+    forwarded = case.forwarded.get(case.cluster, [])
     try:
         cluster = session.fleet[case.cluster]
-        return diagnostics.collect(cluster, _namespaces(case), findings=findings, personas=personas)
+        return diagnostics.collect(
+            cluster, _namespaces(case), findings=findings, personas=personas, forwarded=forwarded
+        )
     except K8shaError:
         return None
 
 
 def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnosis]:
     """Like `examine`, but for each cluster that a fleet-wide test has used."""
-    alive = [name for name in case.used if name in session.fleet and not session.dead(name)]
-    return {
-        name: diagnostics.collect(session.fleet[name], case.namespaces_on(name)) for name in alive
-    }
+    diagnoses = {}
+    for name in dict.fromkeys([*case.used, *case.forwarded]):
+        if name in session.fleet and not session.dead(name):
+            forwarded = case.forwarded.get(name, [])
+            diagnoses[name] = diagnostics.collect(
+                session.fleet[name], case.namespaces_on(name), forwarded=forwarded
+            )
+    return diagnoses
 
 
 def _namespaces(case: Case | None) -> list[str]:

@@ -56,6 +56,8 @@ class Case:
     """Namespaces that the test uses, for the diagnostics."""
     used: dict[str, dict[str, None]] = field(default_factory=dict)
     """The namespaces in which each cluster's methods were called, as ordered sets."""
+    forwarded: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
+    """By cluster, the namespace and name of each pod that a port was forwarded to, the latest first."""
     started: str = ""
     duration: float = 0.0
     concluded: bool = False

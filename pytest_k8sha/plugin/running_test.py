@@ -30,6 +30,7 @@ from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.calls.proxy import Proxy
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
@@ -89,6 +90,26 @@ class ClusterInTest:
         case = case_of(self.item()) if self.item() else None
         if case and case.spec is None:
             case.used.setdefault(self.cluster.name, {})[namespace] = None
+
+    def note_forward(self, pod: Object) -> None:
+        """Notes a pod that a port was forwarded to, so that a failure of the running test shows its log."""
+        item = self.item()
+        case = case_of(item) if item else None
+        if case is None:
+            return
+
+        # The logs of other people's namespaces stay out of the report.
+        namespace = pod["metadata"]["namespace"]
+        if namespace not in [*case.namespaces_on(self.cluster.name), *self.fixture_namespaces]:
+            return
+
+        latest = (namespace, pod["metadata"]["name"])
+        earlier = case.forwarded.get(self.cluster.name, [])
+        case.forwarded[self.cluster.name] = list(dict.fromkeys([latest, *earlier]))
+
+    def _namespaces_with_fixtures(self) -> list[str]:
+        """Returns the namespaces of the running test, and of the active fixtures that outlive it."""
+        return [*self._namespaces(), *self.fixture_namespaces]
 
     def _namespaces(self) -> list[str]:
         """Returns the namespaces that the running test has used on this cluster."""
@@ -158,7 +179,7 @@ class ClusterInTest:
 
     def ready_namespaces(self) -> list[str]:
         """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
-        namespaces = [*self._namespaces(), *self.fixture_namespaces]
+        namespaces = self._namespaces_with_fixtures()
         self._await_workloads(namespaces)
         return namespaces
 
@@ -267,10 +288,27 @@ class ClusterInTest:
         return await_ready(self.cluster, custom, START)
 
     def await_applied(self) -> str:
-        """Waits for the workloads that the test has applied. Returns a line for each that did not become ready. That is
-        no error, since a test may apply a broken workload on purpose."""
-        namespaces = self._namespaces() if self.item() else []
+        """Waits for the workloads that the test and its fixtures have applied. Returns a line for each that did not
+        become ready. That is no error, since a test may apply a broken workload on purpose."""
+        namespaces = self._namespaces_with_fixtures() if self.item() else []
         return self._await_workloads(namespaces)
+
+    def await_before_forward(self, timeout: float) -> None:
+        """Like `await_applied`, for a port-forward."""
+        if not self.item():
+            return
+
+        # A later check or fault still waits by itself: it may allow more time, and also waits for databases.
+        objects = self.cluster.applied_objects.peek(self._namespaces_with_fixtures())
+        not_ready = await_ready(self.cluster, filter(is_workload, objects), timeout)
+        self._report_not_ready(not_ready)
+
+        # pytest hides the log of a test that passes, which would leave the delay unexplained.
+        for row in not_ready:
+            self.session.progress.say(
+                f"{self.cluster.name}: forwarding the port although {row['workload']} is not ready; "
+                "if that is intended, pass wait_ready=False to skip the wait"
+            )
 
     def _await_workloads(self, namespaces: list[str]) -> str:
         objects = self.cluster.applied_objects.take(namespaces)
@@ -284,7 +322,9 @@ class ClusterInTest:
         )
         if not_ready:
             judge = judge_of(self._request.node)
-            judge.table(NOT_READY, [*judge.tables.get(NOT_READY, []), *not_ready])
+            rows = [*judge.tables.get(NOT_READY, []), *not_ready]
+            latest_rows = {row["workload"]: row for row in rows}
+            judge.table(NOT_READY, list(latest_rows.values()))
             logging.getLogger(__name__).warning("%s", text)
         return text
 

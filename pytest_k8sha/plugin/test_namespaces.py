@@ -16,6 +16,7 @@ from pytest_k8sha.plugin.running_test import ClusterInTest
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
 
@@ -33,6 +34,8 @@ class TestNamespaces:
         self._fixture_requests: list[pytest.FixtureRequest] = []
         self._created: dict[tuple[int, str], str] = {}
         self._traffic: list[Traffic] = []
+        self._fixture_forwards: list[tuple[str | None, ClusterInTest, Object]] = []
+        """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
         self._lock = threading.RLock()
 
     def attach(self, cluster: Cluster) -> None:
@@ -41,7 +44,10 @@ class TestNamespaces:
         test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
         cluster.running_test = test
         cluster.note_namespace = partial(self._note, test)
+        cluster.note_forward = partial(self._note_forward, test)
         cluster.await_applied = test.await_applied
+        cluster.await_before_forward = test.await_before_forward
+        cluster.node_images.progress = self.session.progress.say
 
     def _note(self, test: ClusterInTest, namespace: str) -> None:
         """Notes a namespace for the test, and for a wider-scoped fixture that is being set up, until its teardown."""
@@ -52,8 +58,23 @@ class TestNamespaces:
                 partial(test.fixture_namespaces.remove, namespace)
             )
 
+    def _note_forward(self, test: ClusterInTest, pod: Object) -> None:
+        """Like `_note`, for a pod that a port is forwarded to."""
+        test.note_forward(pod)
+
+        # A slice, because the set-up can end while a connection's thread is here.
+        for request in self._fixture_requests[-1:]:
+            entry = (request.fixturename, test, pod)
+            self._fixture_forwards.append(entry)
+            request.addfinalizer(partial(self._fixture_forwards.remove, entry))
+
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self._item = item
+
+        # The test may use a connection that its fixture opened before an earlier test.
+        for fixture, test, pod in self._fixture_forwards:
+            if fixture in getattr(item, "fixturenames", ()):
+                test.note_forward(pod)
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self) -> None:

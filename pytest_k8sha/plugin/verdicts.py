@@ -385,7 +385,7 @@ def _needs_diagnostics(case: Case, call: pytest.CallInfo[None], report: pytest.T
         return False
     if case.judged:
         return True
-    return call.when == "call" and bool(case.namespaces or case.used)
+    return call.when == "call" and bool(case.namespaces or case.used or case.forwarded)
 
 
 def _is_test_error(case: Case, error: NotEvaluated) -> bool:

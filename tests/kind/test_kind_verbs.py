@@ -236,6 +236,16 @@ def test_it_sells(cluster, apply):
 """
 
 
+def run_pytest(cluster: Cluster, folder: Path, *arguments: str, ceiling: str) -> str:
+    """Runs the tests of a folder on the cluster, and returns the output."""
+    name = cluster.state.details["cluster"]
+    option = f"--k8sha-cluster=dev=kind:{name},ceiling={ceiling},uid={cluster.capabilities.uid}"
+    argv = [sys.executable, "-m", "pytest", *LIGHT, "-p", "no:cacheprovider", option, *arguments]
+    env = {**os.environ, "K8SHA_STATE": str(folder / "state")}
+    done = processes.run(argv, env=env, cwd=folder, timeout=600, check=False)
+    return done.stdout + done.stderr
+
+
 def test_the_first_test_of_a_team(
     kind_cluster: Cluster, engine: Engine, own_image: str, tmp_path: Path
 ) -> None:
@@ -247,10 +257,30 @@ def test_the_first_test_of_a_team(
         json.dumps(deployment("shop", imagePullPolicy="IfNotPresent"))
     )
     (tmp_path / "test_shop.py").write_text(f"IMAGE = {own_image!r}\n{TEST}")
-    name, uid = kind_cluster.state.details["cluster"], kind_cluster.capabilities.uid
-    order = f"--k8sha-cluster=dev=kind:{name},ceiling=exercise,uid={uid}"
-    argv = [sys.executable, "-m", "pytest", *LIGHT, "-p", "no:cacheprovider", order]
-    env = {**os.environ, "K8SHA_STATE": str(tmp_path / "state")}
-    done = processes.run(argv, env=env, cwd=tmp_path, timeout=300, check=False)
-    assert "1 failed, 1 passed" in done.stdout, done.stdout + done.stderr
-    assert "log of shop-" in done.stdout
+    output = run_pytest(kind_cluster, tmp_path, ceiling="exercise")
+    assert "1 failed, 1 passed" in output, output
+    assert "log of shop-" in output
+    assert "image 1 of 1" in output
+
+
+@pytest.fixture
+def service_tests(images: Images, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A folder with the tests of data/service_verbs.py."""
+    monkeypatch.setenv("K8SHA_PROBE_IMAGE", images.probe)
+    shutil.copy(Path(__file__).parent / "data" / "service_verbs.py", tmp_path / "test_service.py")
+    return tmp_path
+
+
+def test_a_port_forward_waits_for_the_application(
+    kind_cluster: Cluster, service_tests: Path
+) -> None:
+    """A failure shows the log of the pod that a module-scoped fixture forwards to."""
+    output = run_pytest(kind_cluster, service_tests, "-k", "test_forward", ceiling="exercise")
+    assert "1 failed, 2 passed" in output, output
+    assert "log of frontend-" in output
+
+
+def test_traffic_to_a_grpc_service(kind_cluster: Cluster, service_tests: Path) -> None:
+    """gRPC is detected from the probe, and a rollout differs from the loss of the only pod."""
+    output = run_pytest(kind_cluster, service_tests, "-k", "test_grpc", ceiling="disrupt")
+    assert "2 passed" in output, output

@@ -1,4 +1,4 @@
-"""Tracks what tests have applied, so that checks, traffic and faults start only when it runs."""
+"""Tracks what tests have applied, so that checks, traffic, faults and port-forwards start only when it runs."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ class AppliedObjects:
 
     def __init__(self) -> None:
         self._by_uid: dict[str, Object] = {}
+        self._peeked: set[str] = set()
 
     def add(self, obj: Object) -> None:
         metadata = {key: obj["metadata"].get(key, "") for key in ("name", "namespace", "uid")}
+        self._peeked.discard(metadata["uid"])
         self._by_uid[metadata["uid"]] = {
             "apiVersion": obj["apiVersion"],
             "kind": obj["kind"],
@@ -29,9 +31,19 @@ class AppliedObjects:
 
     def take(self, namespaces: Collection[str]) -> list[Object]:
         """Returns references to those in the namespaces, and forgets them."""
-        objects = [
-            obj for obj in list(self._by_uid.values()) if obj["metadata"]["namespace"] in namespaces
-        ]
+        objects = self._in(namespaces)
         for obj in objects:
             self.discard(obj)
         return objects
+
+    def peek(self, namespaces: Collection[str]) -> list[Object]:
+        """Returns those in the namespaces that no earlier `peek` has returned, and leaves them for `take`."""
+        objects = [
+            obj for obj in self._in(namespaces) if obj["metadata"]["uid"] not in self._peeked
+        ]
+        self._peeked.update(obj["metadata"]["uid"] for obj in objects)
+        return objects
+
+    def _in(self, namespaces: Collection[str]) -> list[Object]:
+        objects = list(self._by_uid.values())  # a copy, because another thread may apply more
+        return [obj for obj in objects if obj["metadata"]["namespace"] in namespaces]

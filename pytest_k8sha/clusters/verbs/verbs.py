@@ -59,6 +59,10 @@ class Verbs:
     """Returns the namespace of the running test, which is created on first use."""
     note_namespace: Callable[[str], None] | None = None
     """Called with each namespace of the run that a verb uses, and any other that objects are applied to."""
+    note_forward: Callable[[Object], None] = staticmethod(lambda _: None)
+    """Called with each pod that a port is forwarded to, also from other threads."""
+    await_before_forward: Callable[[float], None] = staticmethod(lambda _: None)
+    """Waits up to the given seconds for the workloads that the running test and its fixtures have applied."""
 
     if TYPE_CHECKING:
 
@@ -292,22 +296,36 @@ class Verbs:
         local_port: int = 0,
         scheme: str = "http",
         timeout: float = START,
+        wait_ready: bool = True,
     ) -> AbstractContextManager[str]:
         """Forwards a local port to a pod, and yields its URL::
 
             with cluster.forward("service/shop", 80) as url:
                 assert urllib.request.urlopen(url).status == 200
 
-        Waits for a running pod. When that pod is replaced, new connections go to another. A Service port is mapped
-        to its target port. ``port`` defaults to the first declared port.
+        Waits up to ``timeout`` seconds for a running pod, and for the workloads that the test and its fixtures have
+        applied. A workload that does not become ready is no error. ``wait_ready=False`` waits only for the pod.
+
+        When the pod is replaced, new connections go to another. A Service port is mapped to its target port.
+        ``port`` defaults to the first declared port.
         """
         self.require_real_pods("forward")
         target = self._target(reference, namespace)
+        deadline = clock.Deadline(timeout)
         self._running_pod(target, timeout)
-        return _forwarded(partial(PortForward, self._connector(target, port), local_port), scheme)
+        connect = self._connector(target, port)
+
+        if wait_ready:
+            self.await_before_forward(deadline.left)
+        return _forwarded(partial(PortForward, connect, local_port), scheme)
 
     def proxy(
-        self, reference: Reference, namespace: str = "", *, timeout: float = START
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        timeout: float = START,
+        wait_ready: bool = True,
     ) -> AbstractContextManager[str]:
         """Yields the URL of an HTTP proxy to a Service::
 
@@ -315,11 +333,15 @@ class Verbs:
                 response = urllib3.ProxyManager(proxy).request("GET", "http://shop.test/")
 
         The proxy routes every host name to the Service, at the port of the requested URL, so a client can reach an
-        Ingress by its real host name.
+        Ingress by its real host name. It first waits as `forward` does.
         """
         self.require_real_pods("proxy")
         target = self._target(reference, namespace)
+        deadline = clock.Deadline(timeout)
         self._running_pod(target, timeout)
+
+        if wait_ready:
+            self.await_before_forward(deadline.left)
         return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
@@ -327,11 +349,13 @@ class Verbs:
         object's port.
         """
         # A wrong port is reported before anything is sent.
-        endpoint(self.client, target.get(), port)
+        first_pod, _ = endpoint(self.client, target.get(), port)
+        self.note_forward(first_pod)
 
         def connect() -> Forward:
             pod, number = endpoint(self.client, target.get(), port)
             simulated_nodes.require_real_node(self.client, pod)
+            self.note_forward(pod)
             return Forward(
                 self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1
             )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import name_of
@@ -22,12 +22,12 @@ MAX_LOG_BYTES = 8192
 Obj = dict[str, Any]
 
 
-def tell(reader: Reader, namespace: str, pods: list[Obj]) -> None:
-    """Adds the logs of a namespace to the reader's lines."""
+def tell(reader: Reader, namespace: str, pods: list[Obj], first: Collection[str] = ()) -> None:
+    """Adds the logs of a namespace to the reader's lines, starting with the pods that ``first`` names."""
     section = f"logs of {namespace}"
     simulated = _simulated(reader, pods) if pods else set()
     real = [pod for pod in pods if pod.get("spec", {}).get("nodeName", "") not in simulated]
-    containers = list(_containers(real))
+    containers = sorted(_containers(real), key=lambda entry: name_of(entry[0]) not in first)
     for pod, container, previous in containers[:MAX_CONTAINERS]:
         name = name_of(pod)
         title = f"{name}/{container}" + (" before its restart" if previous else "")

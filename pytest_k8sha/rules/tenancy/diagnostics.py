@@ -7,7 +7,7 @@ redacted wherever else they appear, such as in a log.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from functools import partial
@@ -39,6 +39,10 @@ BRIEF = 15
 """The maximum number of anomalous lines in `Diagnosis.brief`."""
 HALF = 5
 """The maximum number of anomalous lines, and of log lines, in `Diagnosis.with_log`."""
+FORWARDED_PODS = 2
+"""The maximum number of pods whose logs come first because a port was forwarded to them."""
+FORWARDED_LINES = 10
+"""The maximum number of log lines in `Diagnosis.with_log` for each container of such a pod."""
 
 Obj = dict[str, Any]
 
@@ -52,6 +56,8 @@ class Diagnosis:
     data: dict[str, list[str]] = field(default_factory=dict)
     notable: list[str] = field(default_factory=list)
     size: int = 0
+    forwarded: Sequence[tuple[str, str]] = ()
+    """The namespace and name of the pods that the test forwarded a port to."""
 
     @property
     def brief(self) -> str:
@@ -65,14 +71,34 @@ class Diagnosis:
 
     @property
     def with_log(self) -> str:
-        """The first anomalous lines, and the end of the log of the least healthy pod."""
-        lines = self.notable[:HALF]
-        logs = next(
-            (lines for section, lines in self.data.items() if section.startswith("logs of ")), []
-        )
-        container = logs[0].partition(": ")[0] if logs else ""
-        lines += [f"log of {line}" for line in logs if line.startswith(f"{container}: ")][-HALF:]
-        return "\n".join(lines)
+        """The first anomalous lines, and the ends of the logs of the `forwarded` pods and the least healthy pod."""
+        of_forwarded: list[str] = []
+        of_least_healthy: list[str] = []
+        for (namespace, pod, _), log in self._logs().items():
+            if (namespace, pod) in self.forwarded:
+                of_forwarded += log[-FORWARDED_LINES:]
+            elif not of_least_healthy:
+                of_least_healthy = log[-HALF:]
+
+        if of_forwarded and not self.notable:  # all other pods are healthy
+            of_least_healthy = []
+
+        log_lines = [f"log of {line}" for line in [*of_forwarded, *of_least_healthy]]
+        return "\n".join([*self.notable[:HALF], *log_lines])
+
+    def _logs(self) -> dict[tuple[str, str, str], list[str]]:
+        """Returns the log lines by namespace, pod and container. Each starts with ``POD/CONTAINER:``."""
+        logs: dict[tuple[str, str, str], list[str]] = {}
+        for section, lines in self.data.items():
+            if not section.startswith("logs of "):
+                continue
+
+            namespace = section.removeprefix("logs of ")
+            for line in lines:
+                source = line.partition(":")[0]
+                pod, _, container = source.partition("/")
+                logs.setdefault((namespace, pod, container), []).append(line)
+        return logs
 
     def add(self, section: str, line: str, *, notable: bool = False) -> None:
         """Adds a shortened line to a section, unless the diagnosis has reached `LIMIT`."""
@@ -94,11 +120,18 @@ def collect(
     *,
     findings: Iterable[Finding] = (),
     personas: Iterable[Persona] = (),
+    forwarded: Sequence[tuple[str, str]] = (),
 ) -> Diagnosis:
     """Returns the state of the namespaces and nodes, and the bindings of the findings' subjects. Anything that cannot
-    be read within the budget is reported as missing, without raising an error."""
+    be read within the budget is reported as missing, without raising an error.
+
+    ``forwarded`` has the namespace and name of the pods that the test forwarded a port to. Their logs are read first.
+    """
     deadline = clock.Deadline(BUDGET)
-    names = list(dict.fromkeys(namespaces))
+    forwarded = forwarded[:FORWARDED_PODS]
+    forwarded_namespaces = [namespace for namespace, _ in forwarded]
+    names = list(dict.fromkeys([*forwarded_namespaces, *namespaces]))
+
     # A read-only run reads the same namespaces only after its first failed check.
     masks, finished = cluster.snapshot.derived(
         (Diagnosis, *names[:NAMESPACES]), lambda: (Masks(), list[Reader]())
@@ -116,7 +149,10 @@ def collect(
     if finished:
         state_jobs = [_Job(reader, lambda _: None) for reader in finished]
     else:
-        state_jobs = [new_job(partial(_read_namespace, name=name)) for name in names[:NAMESPACES]]
+        state_jobs = [
+            new_job(partial(_read_namespace, name=name, forwarded=forwarded))
+            for name in names[:NAMESPACES]
+        ]
         state_jobs.append(new_job(_read_nodes))
     jobs += state_jobs
 
@@ -129,7 +165,7 @@ def collect(
     if not (finished or late or deadline.passed or any(future.exception() for future in futures)):
         finished.extend(job.reader for job in state_jobs)
 
-    diagnosis = Diagnosis()
+    diagnosis = Diagnosis(forwarded=forwarded)
     missing: list[str] = []
     for job, future in zip(jobs, futures, strict=True):
         reader = job.reader
@@ -158,7 +194,7 @@ class _Job(NamedTuple):
     read: Callable[[Reader], None]
 
 
-def _read_namespace(reader: Reader, name: str) -> None:
+def _read_namespace(reader: Reader, name: str, forwarded: Sequence[tuple[str, str]]) -> None:
     listed: dict[str, list[Obj] | None] = {}
     reader.at = f"namespace {name}"
     try:
@@ -187,7 +223,8 @@ def _read_namespace(reader: Reader, name: str) -> None:
             reader.tell(f"{section} of {name}", line, notable=notable)
 
     if readable:
-        container_logs.tell(reader, name, listed["pods"] or [])
+        first = [pod for namespace, pod in forwarded if namespace == name]
+        container_logs.tell(reader, name, listed["pods"] or [], first)
     else:
         reader.missing.append(
             f"logs of {name}: its secrets could not be read, so they cannot be masked"

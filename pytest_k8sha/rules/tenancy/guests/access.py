@@ -105,5 +105,7 @@ class Access:
                 "its API server is reachable only by a port-forward, which needs the impact ceiling disrupt",
                 remedy="name a kubeconfig of its administrator with the tenant's key `kubeconfig`",
             )
-        with host.forward(f"service/{service}", port, namespace, scheme="https") as url:
+        with host.forward(
+            f"service/{service}", port, namespace, scheme="https", wait_ready=False
+        ) as url:
             yield self.at(url, server_name)

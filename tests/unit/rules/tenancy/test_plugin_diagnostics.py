@@ -95,3 +95,37 @@ def test_a_read_only_run_reads_the_same_namespaces_once(read_only: bool) -> None
     assert len(paths) == (once if read_only else 2 * once)
     collect(cluster, ["data"])
     assert "/api/v1/namespaces/data/pods" in paths
+
+
+def test_the_log_of_a_forwarded_pod_comes_first() -> None:
+    """Also if it is healthy, and the namespace has more unhealthy pods than logs are read."""
+
+    def pod(name: str, restarts: int) -> dict[str, Any]:
+        container = {"name": "app", "state": {"running": {}}, "restartCount": restarts}
+        return {
+            "metadata": {"name": name},
+            "spec": {"nodeName": "node", "containers": [{"name": "app", "image": "shop"}]},
+            "status": {"phase": "Running", "containerStatuses": [container]},
+        }
+
+    backends = [pod(f"backend-{number}", restarts=1) for number in range(8)]
+
+    def request(_method: str, path: str, **_: Any) -> Any:
+        if path.endswith("/log"):
+            return "an error"
+        items = [*backends, pod("frontend", restarts=0)] if path.endswith("/pods") else []
+        return {"metadata": {"name": "shop"}, "items": items}
+
+    client: Any = SimpleNamespace(
+        request=request,
+        retries=SimpleNamespace(enabled=False),
+        guard=SimpleNamespace(ceiling=Impact.DISRUPT),
+    )
+    cluster: Any = SimpleNamespace(client=client, snapshot=Snapshot(client))
+
+    diagnosis = collect(cluster, [], forwarded=[("shop", "frontend")])
+
+    assert diagnosis.with_log.splitlines()[-2:] == [
+        "log of frontend/app: an error",
+        "log of backend-0/app: an error",
+    ]
