@@ -16,6 +16,7 @@ from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.drills.spec import Location, Step
 
@@ -44,7 +45,10 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
     spec = None
     if cluster or fleet:
         spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
-    return files.load(file, spec.clusters if spec else None)
+
+    loaded = files.load(file, spec.clusters if spec else None)
+    loaded.fleet_override = fleet
+    return loaded
 
 
 @drill.command("check")
@@ -212,7 +216,6 @@ def run(
     from pytest_k8sha.cli.drill_view import View
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.drills.checkpoint import Checkpoint
-    from pytest_k8sha.drills.conclusion import describe
 
     loaded = _load(file, cluster, fleet)
     if not Checkpoint.of(loaded.path):  # otherwise a killed run's faults are still in place
@@ -233,19 +236,7 @@ def run(
             }
         )
     else:
-        console.say(
-            f"{loaded.name}: {result.verdict}"
-            + (f": {result.end.reason}" if result.end.reason else "")
-        )
-        for objective in result.objectives.values():
-            console.say(f"  {objective.verdict}: {describe(objective)}")
-
-        for line in result.end.diagnosis_lines:
-            console.say(f"  {line}")
-
-        for leftover in result.end.leftovers:
-            console.say(f"  remains: {leftover}")
-        console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
+        _print_result(loaded, result, folder)
 
     code = int(result.verdict is not Verdict.PASSED)
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
@@ -256,16 +247,62 @@ def run(
     click.get_current_context().exit(code)
 
 
+def _print_result(loaded: Drill, result: DrillResult, folder: Path) -> None:
+    from pytest_k8sha.drills.conclusion import describe
+
+    reason = f": {result.end.reason}" if result.end.reason else ""
+    console.say(f"{loaded.name}: {result.verdict}{reason}")
+    if result.recorded_afterwards:
+        console.say(
+            f"  held on {result.started.date()}, recorded on {result.recorded_afterwards.date()}"
+        )
+
+    for objective in result.objectives.values():
+        console.say(f"  {objective.verdict}: {describe(objective)}")
+
+    for line in result.end.diagnosis_lines:
+        console.say(f"  {line}")
+
+    raised = [finding for finding in result.end.findings if finding.step]
+    for finding in raised:
+        text = one_line(f"{finding.text} ({finding.owner}, due {finding.due})")
+        console.say(f"  finding: {text}")
+    if raised and not loaded.spec.improvements:
+        update = commands.command("k8sha bcp update improvements.yaml --records {}", folder)
+        console.say(f"  to add the findings to the continuity plan: {update}")
+
+    for leftover in result.end.leftovers:
+        console.say(f"  remains: {leftover}")
+    console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
+
+
 @drill.command("answer")
 @click.argument("text", required=False)
 @click.option("--name", default="", help="The person who answers.")
 @click.option(
     "--step", default="", metavar="[DRILL/]ID", help="The step, if several questions are open."
 )
+@click.option(
+    "--finding",
+    "findings",
+    nargs=3,
+    multiple=True,
+    metavar="TEXT OWNER DUE",
+    help="Something that must change, who is responsible, and by when (YYYY-MM-DD). Repeatable.",
+)
 @options.debug
-def answer(text: str | None, name: str, step: str) -> None:
-    """Answer a manual step of a drill that runs on this machine. Without TEXT, list the open questions."""
-    from pytest_k8sha.drills.checkpoint import Checkpoint
+def answer(
+    text: str | None, name: str, step: str, findings: tuple[tuple[str, str, str], ...] = ()
+) -> None:
+    """Answer a manual step of a drill that runs on this machine.
+
+    Without TEXT, the findings are the answer. Without either, list the open questions.
+    """
+    from pytest_k8sha.drills.checkpoint import Checkpoint, parse_finding
+
+    raised = [parse_finding(*finding) for finding in findings]
+    if text is None and raised:
+        text = "; ".join(finding.text for finding in raised)
 
     questions = {}
     for checkpoint in Checkpoint.all():
@@ -279,6 +316,10 @@ def answer(text: str | None, name: str, step: str) -> None:
         return
     if not questions:
         raise UsageError("no question is open")
+    if not name.strip():
+        raise UsageError(
+            "an answer needs the name of the person who gives it", remedy="add --name NAME"
+        )
 
     matches = []
     for key, (checkpoint, question) in questions.items():
@@ -291,5 +332,5 @@ def answer(text: str | None, name: str, step: str) -> None:
         )
 
     checkpoint, question = matches[0]
-    checkpoint.answer(question, text, name)
+    checkpoint.answer(question, text, name, raised)
     console.say(f"answered: {question.text}")

@@ -1,7 +1,8 @@
-"""``k8sha drill new``: generates a first drill from five answers and the bundled drill of the scenario."""
+"""``k8sha drill new``: generates a first drill from a few answers and the bundled drill of the scenario."""
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import click
@@ -38,6 +39,28 @@ def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
     return value
 
 
+def _ask_for_witness(operator: str, approver: str) -> str:
+    """Asks for the witness, who is optional. A script that gives only the required answers gets none."""
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
+
+    source = click.get_current_context().get_parameter_source("approver")
+    if source is not click.core.ParameterSource.PROMPT:
+        return ""
+
+    def validate(name: str) -> str:
+        if same_person(name, operator) or same_person(name, approver):
+            raise click.BadParameter("the witness must be neither the operator nor the approver")
+        return name
+
+    question = "Who witnesses it (empty: nobody)"
+    try:
+        return str(click.prompt(question, default="", show_default=False, value_proc=validate))
+    except click.Abort:
+        if sys.stdin.isatty():
+            raise
+        return ""  # the piped answers have ended
+
+
 @click.command("new")
 @click.argument("file", required=False, type=click.Path(path_type=Path, dir_okay=False))
 @click.option(
@@ -61,11 +84,26 @@ def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
 @click.option(
     "--approver", prompt="Who approves it", callback=_approver, help="The person who approves it."
 )
+@click.option(
+    "--witness", help="The person who observes it. With --approver, the default is nobody."
+)
+@click.option(
+    "--improvements",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The file to which findings are added. Default: improvements.yaml next to the BIA, or in this folder.",
+)
 @options.debug
 def new(
-    file: Path | None, scenario: str, service: str, rto: str, operator: str, approver: str
+    file: Path | None,
+    scenario: str,
+    service: str,
+    rto: str,
+    operator: str,
+    approver: str,
+    witness: str | None = None,
+    improvements: Path | None = None,
 ) -> None:
-    """Ask five questions and write a drill that runs unchanged on local clusters.
+    """Ask six questions and write a drill that runs unchanged on local clusters.
 
     FILE is drills/SCENARIO.drill.yaml by default. Each option replaces its question.
     """
@@ -92,6 +130,15 @@ def new(
     document["service"] = Quoted(service)
     document["people"] = {"operator": Quoted(operator), "approver": Quoted(approver)}
 
+    if witness is None:
+        witness = _ask_for_witness(operator, approver)
+    if witness.strip():
+        document["people"]["witness"] = Quoted(witness)
+
+    plan_folder = Path() if durations.seconds(rto) else Path(rto).parent
+    improvements = improvements or plan_folder / "improvements.yaml"
+    document["improvements"] = os.path.relpath(improvements, file.parent)
+
     objectives = document.get("objectives", {})
     if durations.seconds(rto):
         objectives["rto"] = rto
@@ -115,7 +162,9 @@ def new(
         raise EnvironmentFailure(f"{file} cannot be written: {error.strerror}") from error
 
     check, run = (commands.command("k8sha drill {} {}", verb, file) for verb in ("check", "run"))
-    console.say(f"wrote {file}\nnext: {check}\nthen: {run}")
+    console.say(
+        f"wrote {file}\nits findings will be added to {improvements}\nnext: {check}\nthen: {run}"
+    )
     if "clusters" in document:
         console.say(
             "It rehearses on local clusters. To drill your service, change `clusters`, `probe` and the targets."

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
-import os
-import re
-import select
 import sys
 import termios
 import tty
@@ -23,21 +19,16 @@ from rich.text import Text
 
 from pytest_k8sha.cli import console
 from pytest_k8sha.cli.chaos_view import sparkline
+from pytest_k8sha.cli.drill_keyboard import Keyboard
 from pytest_k8sha.core import clock, commands
-from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.drills.runner import Runner
-from pytest_k8sha.faults.probes.polling import Poller
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.checkpoint import Question
     from pytest_k8sha.drills.context import Context
     from pytest_k8sha.drills.drill import Drill
-
-_ESCAPE_SEQUENCE = re.compile(r"\x1b[\[O][0-9;]*.")
-"""What a terminal sends for keys such as the arrows."""
 
 ROWS = 8
 """The most steps that the view shows at once."""
@@ -46,61 +37,6 @@ MARKS = {
     Verdict.FAILED: ("✗", "red"),
     Verdict.INCONCLUSIVE: ("?", "yellow"),
 }
-
-
-class Keyboard(Poller):
-    """Reads the answer to the first open question from the terminal, and then the person's name."""
-
-    def __init__(self, runner: Runner) -> None:
-        super().__init__("keyboard")
-        self._runner = runner
-        self._decoder = codecs.getincrementaldecoder("utf-8")("ignore")
-        self._question: Question | None = None
-        self.line = ""
-        """What has been typed since the last Enter."""
-        self.answer = ""
-        """The first line, which is kept while the person types their name."""
-        self.error = ""
-        """Why the answer was refused."""
-
-    def look(self) -> float:
-        """Handles the keys typed since the last call, and returns the seconds until the next call."""
-        with suppress(OSError):  # the terminal may be gone
-            ready, _, _ = select.select([sys.stdin], [], [], 0)
-            typed = os.read(sys.stdin.fileno(), 4096) if ready else b""
-            keys = _ESCAPE_SEQUENCE.sub("", self._decoder.decode(typed))
-            for key in keys:
-                self._press(key)
-            if not keys:
-                self._press("")  # the question may have changed
-        return 0.05
-
-    def _press(self, key: str) -> None:
-        """Edits the current line with one key. Enter completes the answer, or submits it with the name."""
-        context = self._runner.context
-        question = next(iter(context.checkpoint.questions()), None) if context else None
-        if question != self._question:  # discard input that was typed for another question
-            self._question = question
-            self.line = ""
-            self.answer = ""
-            self.error = ""
-        if context is None or question is None:
-            return
-
-        if key in {"\x7f", "\b"}:  # backspace
-            self.line = self.line[:-1]
-        elif key not in {"\r", "\n"}:
-            if key.isprintable():
-                self.line += key
-        elif not self.answer:  # the first line is the answer, and the second the name
-            self.answer = self.line.strip()
-            self.line = ""
-        else:
-            try:
-                context.checkpoint.answer(question, self.answer, self.line)
-            except UsageError as error:
-                self.error = str(error)
-                self.line = ""
 
 
 class View:
@@ -163,12 +99,11 @@ class View:
             prompt = commands.command(
                 "k8sha drill answer TEXT --name NAME --step {}", question.step
             )
-            keyboard = self._keyboard
-            if keyboard:
-                label = f"{keyboard.answer}\nyour name" if keyboard.answer else "answer"
-                prompt = f"{label}> {keyboard.line}█\n{keyboard.error}".rstrip()
+            form = self._keyboard.form if self._keyboard else None
+            if form:
+                prompt = form.text()
 
-            hint = f" ('{one_line(question.expect)}' continues)" if question.expect else ""
+            hint = f" ('{one_line(question.expect)}' passes)" if question.expect else ""
             title = Text(f"question {question.step} to {one_line(question.person or 'the team')}")
             text = Text.assemble((printable(question.text), "bold"), hint, "\n", printable(prompt))
             return [Panel(text, title=title, style="yellow")]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -159,7 +160,7 @@ def _drill_report(
 ) -> None:
     """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
     from pytest_k8sha.cli import damaged_records
-    from pytest_k8sha.reports import controls, drill, html, pdf
+    from pytest_k8sha.reports import controls, drill, drill_changes, html, pdf
 
     earlier = drill.load(before)
     if before and earlier is None:
@@ -170,12 +171,16 @@ def _drill_report(
     paths = {"page": html.write(page, out).resolve()}
     if with_pdf:
         paths["pdf"] = pdf.write(page, out / "report.pdf").resolve()
+
+    changes = drill_changes.compare(earlier, result) if earlier else None
     if as_json:
         objectives = [objective.model_dump(mode="json") for objective in result.objectives.values()]
         outcome = result.end.model_dump(mode="json") | {
             "verdict": result.verdict,
             "objectives": objectives,
         }
+        if changes:
+            outcome["changes"] = asdict(changes)
         console.dump(
             {
                 **paths,
@@ -191,6 +196,11 @@ def _drill_report(
     console.say(" ".join([f"Drill {result.plan.name}. {content.headline}.", *content.warnings]))
     for line in result.end.diagnosis_lines:
         console.say(line)
+
+    if earlier and changes:
+        console.say(f"Compared with {content.other_run(earlier)}:")
+        for line in changes.lines():
+            console.say(f"  {line}")
 
     for path in paths.values():
         console.say(f"report: {path}")

@@ -1,4 +1,4 @@
-"""Implements the apply, wait, switch, command, manual and notify steps."""
+"""Implements the apply, wait, switch, command and notify steps."""
 
 from __future__ import annotations
 
@@ -13,9 +13,8 @@ from pytest_k8sha.core import clock, processes
 from pytest_k8sha.core.errors import ProgramFailed, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import SwitchRefused
-from pytest_k8sha.drills.checkpoint import Question
 from pytest_k8sha.drills.context import Context, StepOutcome
-from pytest_k8sha.drills.spec import Condition, Location, Manual, Step
+from pytest_k8sha.drills.spec import Condition, Location, Step
 from pytest_k8sha.faults.chaos.spec import text_of
 from pytest_k8sha.faults.probes.outage import Fault
 
@@ -170,33 +169,6 @@ def command(context: Context, step: Step, argv: list[str]) -> StepOutcome:
     if tail:
         summary = f"{summary}: {tail}"
     return StepOutcome(summary, Verdict.FAILED)
-
-
-def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutcome:
-    """Asks a person, and waits for `k8sha drill answer`."""
-    person = getattr(context.drill.spec.people, prompt.by) if prompt.by else ""
-    question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
-    context.checkpoint.ask(question)
-    context.recorder.say(
-        f"question {step_id}: {prompt.question} (k8sha drill answer TEXT --name NAME)"
-    )
-    try:
-        answer = context.wait(lambda: context.checkpoint.answer_to(question), step.timeout)
-    finally:
-        context.checkpoint.withdraw(question)
-
-    if answer is None:
-        return StepOutcome(f"no answer within {text_of(step.timeout)}", Verdict.INCONCLUSIVE)
-
-    fields = {
-        "answer": answer.text,
-        "answered_by": answer.name,
-        "answered_at": context.recorder.wall(),
-    }
-    if prompt.expect and answer.text.casefold() != prompt.expect.casefold():
-        return StepOutcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
-
-    return StepOutcome("answered", fields=fields)
 
 
 def notify(context: Context, step: Step, text: str, step_id: str) -> StepOutcome:

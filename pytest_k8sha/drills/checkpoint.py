@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from pydantic import BaseModel
 
-from pytest_k8sha.core import files
+from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
+from pytest_k8sha.core.plan_file import parse_date
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
+from pytest_k8sha.drills.spec import RaisedFinding
 
 
 class Question(BaseModel):
@@ -28,6 +32,30 @@ class Answer(BaseModel):
 
     text: str
     name: str
+    findings: list[RaisedFinding] = []
+
+
+def parse_finding(text: str, owner: str, due: str) -> RaisedFinding:
+    """Returns a finding that a person typed during a drill. Raises `UsageError` if a part is empty or invalid."""
+    if not text.strip() or not owner.strip():
+        raise UsageError(
+            "a finding needs a text and an owner", remedy="give --finding TEXT OWNER DUE"
+        )
+
+    try:
+        day = parse_date(due)
+    except ValueError as error:
+        raise UsageError(f"the due date of the finding: {error}") from None
+
+    today = clock.wall().astimezone().date()
+    if day < today:
+        raise UsageError(
+            "the due date of the finding has passed",
+            value=due,
+            remedy=f"give {today} or a later day",
+        )
+
+    return RaisedFinding(text=text, owner=owner, due=day)
 
 
 class Checkpoint(BaseModel):
@@ -101,15 +129,19 @@ class Checkpoint(BaseModel):
                     questions.append(Question.model_validate_json(path.read_bytes()))
         return questions
 
-    def answer(self, question: Question, text: str, name: str) -> None:
+    def answer(
+        self, question: Question, text: str, name: str, findings: Iterable[RaisedFinding] = ()
+    ) -> None:
         """Stores an answer. Raises `UsageError` if it is empty, or if the question is for another person."""
         if not text.strip() or not name.strip():
             raise UsageError("an answer needs a text and a name")
-        if question.person and name.casefold().split() != question.person.casefold().split():
+        if question.person and not same_person(name, question.person):
             problem = f"step {question.step} must be answered by another person"
             raise UsageError(problem, value=name, allowed=[question.person])
 
-        answer = Answer(text=text.strip(), name=question.person or name.strip())
+        answer = Answer(
+            text=text.strip(), name=question.person or name.strip(), findings=list(findings)
+        )
         files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 
     def answer_to(self, question: Question) -> Answer | None:

@@ -9,17 +9,21 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
 from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    AFTER_REMOVAL,
+    Diagnosis,
     DrillResult,
     End,
     Objective,
     Status,
     Step,
 )
+from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.outage import Fault
 
     _Severity = Literal["low", "medium", "high"]
 
@@ -47,13 +51,7 @@ def record_measurements(context: Context, *, complete: bool) -> None:
             recorder.event("alarm", "first failure that the drill itself measured", at=at)
 
         if recovery.bounded:
-            meanwhile = [
-                later.name
-                for later in monitor.faults
-                if 0 < later.start - fault.start < recovery.lo
-            ]
-            text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
-            recorder.event("service back", text, fault=fault.name, at=fault.start + recovery.hi)
+            _record_service_back(context, fault, recovery)
 
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)
@@ -76,6 +74,29 @@ def record_measurements(context: Context, *, complete: bool) -> None:
         recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
 
 
+def _record_service_back(context: Context, fault: Fault, recovery: Interval) -> None:
+    """Records the end of an outage. It states a recovery time only if the RTO counts that time too."""
+    monitor = context.monitor
+    back = fault.start + recovery.hi
+    removal = min((time for time in monitor.removals if time > fault.start), default=math.inf)
+    after_removal = removal < back
+    is_rto_unbounded = monitor.unrecovered and "rto" in context.drill.objectives
+
+    if is_rto_unbounded and after_removal:
+        text = AFTER_REMOVAL
+    elif is_rto_unbounded and removal < back + monitor.stable:
+        text = "not yet stable when the drill removed the fault"
+    else:
+        meanwhile = [
+            later.name for later in monitor.faults if 0 < later.start - fault.start < recovery.lo
+        ]
+        text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
+
+    context.recorder.event(
+        "service back", text, fault=fault.name, at=back, after_removal=after_removal
+    )
+
+
 def _sample_lines(context: Context) -> Iterator[str]:
     """Yields a line of JSON for each request of the probe and the ledger."""
     names = [name for name in ("probe", "ledger") if getattr(context.drill.spec, name)]
@@ -93,11 +114,15 @@ def _sample_lines(context: Context) -> Iterator[str]:
 
 def describe(objective: Objective) -> str:
     """Returns one line with an objective's limit, its measured value and the method."""
-    name = objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name
     measured = (
         f"measured {objective.measured} {objective.unit}" if objective.measured else "no value"
     )
-    return f"{name} {objective.relation} {objective.limit:g} {objective.unit}, {measured} ({objective.method})"
+    return f"{_target(objective)}, {measured} ({objective.method})"
+
+
+def _target(objective: Objective) -> str:
+    name = objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name
+    return f"{name} {objective.relation} {objective.limit:g} {objective.unit}"
 
 
 def conclude(
@@ -132,6 +157,7 @@ def conclude(
     for step in result.steps.values():
         if step.phase == "rollback" and step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
             findings.append(_step_finding(result, step, "high"))
+        findings += step.findings
 
     return End(
         status=status,
@@ -140,6 +166,21 @@ def conclude(
         findings=tuple(findings),
         leftovers=tuple(leftovers),
     )
+
+
+def with_diagnosis(end: End, diagnosis: Diagnosis) -> End:
+    """Adds the diagnosis of an outage to a result, and the remedy of its first cause to the finding about the RTO."""
+    remedy = ""
+    if diagnosis.causes and diagnosis.causes[0].remedy:
+        cause = diagnosis.causes[0]
+        remedy = f"{cause.title}: {cause.remedy}"
+
+    findings = list(end.findings)
+    for index, finding in enumerate(findings):
+        if finding.subject == "rto":
+            findings[index] = finding.model_copy(update={"remedy": remedy})
+
+    return end.model_copy(update={"diagnosis": diagnosis, "findings": tuple(findings)})
 
 
 def _affects_verdict(step: Step) -> bool:
@@ -151,18 +192,25 @@ def _affects_verdict(step: Step) -> bool:
 def _objective_findings(result: DrillResult, *, finished: bool) -> Iterator[Finding]:
     """Yields a finding for each missed objective, and in a ``finished`` drill for each that was not verified."""
     for name, objective in result.objectives.items():
+        goal = f"Meet {_target(objective)}"
         if objective.verdict is Verdict.FAILED:
-            yield _finding(result, name, f"objective missed: {describe(objective)}", "high")
+            yield _finding(result, name, goal, f"objective missed: {describe(objective)}", "high")
         elif objective.verdict is not Verdict.PASSED and finished:
-            yield _finding(result, name, f"objective not verified: {describe(objective)}", "medium")
+            yield _finding(
+                result, name, goal, f"objective not verified: {describe(objective)}", "medium"
+            )
 
 
 def _step_finding(result: DrillResult, step: Step, severity: _Severity) -> Finding:
-    return _finding(result, step.name, f"step {step.id} ({step.name}): {step.summary}", severity)
+    text = f"step {step.id} ({step.name}): {step.summary}"
+    return _finding(result, step.name, f"Pass the step '{step.name}'", text, severity)
 
 
-def _finding(result: DrillResult, subject: str, text: str, severity: _Severity) -> Finding:
+def _finding(
+    result: DrillResult, subject: str, goal: str, text: str, severity: _Severity
+) -> Finding:
     """Returns a finding with an owner, and a due date that depends on its severity."""
     owner = result.plan.people.owner or result.plan.people.operator
     due = result.started.date() + timedelta(days=DUE_DAYS[severity])
-    return Finding(subject=subject, text=text, severity=severity, owner=owner, due=due)
+    title = f"{goal} in the drill {result.plan.name}"
+    return Finding(subject=subject, title=title, text=text, severity=severity, owner=owner, due=due)

@@ -35,6 +35,16 @@ class StepOutcome:
     details: dict[str, Any] = field(default_factory=dict)
     fields: dict[str, Any] = field(default_factory=dict)
 
+    @property
+    def step_fields(self) -> dict[str, Any]:
+        """All fields that the outcome sets in the step's line."""
+        return {
+            "verdict": self.verdict,
+            "summary": self.summary,
+            "details": self.details,
+            **self.fields,
+        }
+
 
 class Context:
     """The shared state of a drill. Aborts are cooperative: every wait calls `check`, so no step is interrupted in the
@@ -135,7 +145,8 @@ class Context:
 
     def notify(self, event: str, title: str, text: str) -> list[Delivery]:
         """Sends a notification. A failed delivery is reported, and does not affect the verdict."""
-        if not self.drill.receivers:
+        # A message about a tabletop of the past would read as if it were running.
+        if not self.drill.receivers or self.drill.spec.held:
             return []
 
         notification = Notification(event, f"Drill {self.drill.name}: {title}", text)

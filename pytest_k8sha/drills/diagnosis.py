@@ -249,7 +249,7 @@ class _Search:
         self.masks.learn((), (), pods)
         self.searched.append(f"namespace {name} of {reader.cluster.name}")
 
-        namespace = Namespace(name, pods)
+        namespace = Namespace(name, pods, has_all_pods=f"pods of {name}" not in reader.partly)
         completely_read = set()
         for singular, kind in _WORKLOAD_KINDS.items():
             workloads = read("/apis/apps/v1", f"{singular}s")
@@ -259,7 +259,7 @@ class _Search:
                 completely_read.add(kind)
 
         # Otherwise a Service may have pods that were not read.
-        if f"pods of {name}" not in reader.partly:
+        if namespace.has_all_pods:
             namespace.services = read("/api/v1", "services") or []
         if nodes.cordoned:  # a budget matters only during a drain
             namespace.budgets = read("/apis/policy/v1", "poddisruptionbudgets") or []

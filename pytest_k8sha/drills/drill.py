@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.disaster_recovery.continuity import drill_record
+from pytest_k8sha.drills import inputs
 from pytest_k8sha.drills.spec import DrillSpec, Location, SiteLoss, Step, step_id, walk
 
 if TYPE_CHECKING:
@@ -30,7 +31,8 @@ _PHASES: dict[object, Any] = {
 @dataclass
 class Drill:
     """A loaded drill. ``objectives`` is keyed by name, and ``experiments`` and ``manifests`` by step location.
-    ``check_nodes`` maps check ids to pytest node ids. ``standby_class`` is the class that the BIA declares."""
+    ``check_nodes`` maps check ids to pytest node ids. ``standby_class`` is the class that the BIA declares, and
+    ``bia_limits`` has its RTO and RPO. ``fleet_override`` is a fleet file from the command line."""
 
     path: Path
     source: bytes
@@ -44,6 +46,8 @@ class Drill:
     manifests: dict[Location, list[dict[str, Any]]] = field(default_factory=dict)
     check_nodes: dict[str, str] = field(default_factory=dict)
     standby_class: str = ""
+    bia_limits: dict[str, float] = field(default_factory=dict)
+    fleet_override: Path | None = None
 
     @property
     def name(self) -> str:
@@ -139,14 +143,34 @@ class Drill:
             tool_version=__version__,
             objectives=tuple(map(self.planned_objective, self.objectives)),
             steps=tuple(steps),
+            inputs=inputs.collect(self),
+            held_on=spec.held.date if spec.held else None,
+            held_for=spec.held.duration if spec.held else None,
         )
 
     def planned_objective(self, name: str) -> drill_record.Objective:
         """Returns the entry of an objective for the record, without a measurement."""
         clause = self.objectives[name]
         limit = round(clause.limit * 100, 9) if clause.unit == "%" else clause.limit
+
+        source = "drill"
+        file = self.path
+        if (
+            self.spec.bia
+            and name in self.bia_limits
+            and getattr(self.spec.objectives, name) is None
+        ):
+            source = "bia"
+            file = self.path.parent / self.spec.bia
+
         return drill_record.Objective(
-            name=name, limit=limit, relation=clause.relation, unit=clause.unit
+            name=name,
+            limit=limit,
+            relation=clause.relation,
+            unit=clause.unit,
+            source=source,
+            source_file=inputs.name_of(file, self),
+            bia_limit=self.bia_limits.get(name),
         )
 
     def hold(self, location: Location, step: Step) -> float:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills import actions, faults, standby, workflows
+from pytest_k8sha.drills import actions, faults, questions, standby, workflows
 from pytest_k8sha.drills.backups import Backups
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.spec import Location, Step, step_id, walk
@@ -82,13 +82,7 @@ class Executor:
             )
 
         duration = round(timer.spent, 3)
-        fields = {
-            "verdict": outcome.verdict,
-            "summary": outcome.summary,
-            "details": outcome.details,
-            **outcome.fields,
-        }
-        recorder.write(entry.model_copy(update={"duration": duration, **fields}))
+        recorder.write(entry.model_copy(update={"duration": duration, **outcome.step_fields}))
         recorder.say(
             f"step {entry.id}: {outcome.verdict} after {duration:.1f} s: {outcome.summary}"
         )
@@ -103,6 +97,13 @@ class Executor:
         if entry.id in self._done:
             return True
 
+        # The time of recording says nothing about a tabletop that was held earlier, so its steps have no times.
+        if context.drill.spec.held and step.manual:
+            outcome = questions.from_file(context, step.manual, entry.id)
+            recorder.write(entry.model_copy(update=outcome.step_fields))
+            recorder.say(f"step {entry.id}: {step.name}: {outcome.verdict}: {outcome.summary}")
+            return True
+
         outcome, duration = self._record(entry, partial(self._perform, location, step))
         if step.target is not None and duration > step.target:
             text = f"'{step.name}' took {duration:.1f} s, planned {step.target:g} s"
@@ -114,6 +115,9 @@ class Executor:
             recorder.event(step.event or "alarm", step.name, step=entry.id, at=at)
         # A notification that was not delivered does not stop the drill.
         if outcome.verdict is Verdict.PASSED or (step.notify and not context.abort_reason):
+            return True
+        # In a discussion, a wrong answer endangers nothing, and the remaining questions collect the lessons.
+        if outcome.verdict is Verdict.FAILED and context.drill.spec.is_discussion:
             return True
 
         context.stop_reason = context.stop_reason or f"step {entry.id} did not pass"
@@ -159,7 +163,7 @@ class Executor:
         if step.command:
             return actions.command(context, step, step.command)
         if step.manual:
-            return actions.manual(context, step, step.manual, step_id(location))
+            return questions.ask(context, step, step.manual, step_id(location))
         if step.notify:
             return actions.notify(context, step, step.notify, step_id(location))
         return actions.wait(context, step)

@@ -92,10 +92,24 @@ class Recorder:
         step: str = "",
         fault: str = "",
         at: float | None = None,
+        after_removal: bool | None = None,
     ) -> None:
         """Records an event. ``at`` is on the monotonic clock, and defaults to now."""
-        self.write(Event(kind=kind, time=self.wall(at), text=text, step=step, fault=fault))
-        self.say(f"{kind}: {text}")
+        self.write(
+            Event(
+                kind=kind,
+                time=self.wall(at),
+                text=text,
+                step=step,
+                fault=fault,
+                after_removal=after_removal,
+            )
+        )
+
+        # Some events are derived from the samples after the last step, long after they happened.
+        age = 0.0 if at is None else clock.now() - at
+        when = f" ({age:.1f} s ago)" if age >= 1 else ""
+        self.say(f"{kind}{when}: {text}")
 
     def wall(self, at: float | None = None) -> datetime:
         """Converts a monotonic time to a date, so that changes to the system clock do not reorder the timeline."""

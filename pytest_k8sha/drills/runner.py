@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.signals import Interruption
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills import clients, conclusion, recovery
+from pytest_k8sha.drills import clients, conclusion, inputs, recovery
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.environment import Environment
@@ -76,6 +76,7 @@ class Runner:
         record.
         """
         drill = self.drill
+        plan = drill.plan()
         folder = RunFolder.create(Settings.from_environment())
         drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
         out = killed.out if killed else self._out / "drills" / drill_id
@@ -96,7 +97,7 @@ class Runner:
         result = (
             drill_record.load(out)[-1]
             if killed
-            else drill_record.DrillResult(drill_id, drill.plan(), clock.wall())
+            else drill_record.DrillResult.start(drill_id, plan, clock.wall())
         )
         try:
             checkpoint.save(drill.source)
@@ -223,9 +224,15 @@ class Runner:
         finally:
             self._teardown(context, reason or context.stop_reason)
 
+        for path in inputs.changed(self.drill, recorder.result.plan.inputs or ()):
+            recorder.event(
+                "deviation",
+                f"{path} was changed during the drill; the record has its digest from the start",
+            )
+
         end = conclusion.conclude(recorder.result, status, reason, context.leftovers)
-        if end.verdict is not Verdict.PASSED:
-            end = end.model_copy(update={"diagnosis": self._diagnosis})
+        if end.verdict is not Verdict.PASSED and self._diagnosis:
+            end = conclusion.with_diagnosis(end, self._diagnosis)
         recorder.end(end)
         recorder.close()
         result = recovery.publish(context.checkpoint, self.drill, recorder.say)

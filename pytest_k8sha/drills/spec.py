@@ -114,6 +114,17 @@ class People(_Part):
     )
     participants: Texts = Field(default=[])
 
+    def in_role(self, role: str | None) -> str:
+        """Returns the name of the person with a role. Empty if there is none."""
+        return str(getattr(self, role)) if role else ""
+
+
+class Held(_Part):
+    """When a tabletop took place that is recorded afterwards."""
+
+    date: Date = Field(description="the day on which it was held")
+    duration: Seconds | None = Field(default=None, description="how long it took")
+
 
 class Objectives(_Part):
     """The objectives of the service. The defaults come from the BIA. ``excluded`` omits one, and is recorded."""
@@ -255,6 +266,16 @@ class Restore(_Part):
     )
 
 
+class RaisedFinding(_Part):
+    """Something to fix that a person names in an answer."""
+
+    model_config = ConfigDict(str_strip_whitespace=True)
+    text: Text = Field(description="what must change")
+    owner: Text = Field(description="the person or team that is responsible")
+    due: Date = Field(description="the day by which it must be done")
+    severity: Literal["low", "medium", "high", "critical"] = "medium"
+
+
 class Manual(_Part):
     """A question to a person."""
 
@@ -264,6 +285,15 @@ class Manual(_Part):
     )
     by: Literal["operator", "witness", "approver"] | None = Field(
         default=None, description="the role that answers"
+    )
+    answer: Annotated[str, BeforeValidator(_yes_or_no)] = Field(
+        default="", description="with `held`: the answer that was given"
+    )
+    answered_by: str = Field(
+        default="", description="with `held`: who gave it (default: the person of `by`)"
+    )
+    findings: list[RaisedFinding] = Field(
+        default=[], description="with `held`: what the answer showed must change"
     )
 
 
@@ -359,6 +389,9 @@ class DrillSpec(_Part):
     scope: Texts = Field(default=[])
     exclusions: Texts = Field(default=[])
     people: People
+    held: Held | None = Field(
+        default=None, description="for a tabletop that is recorded afterwards"
+    )
     clusters: dict[str, Any] = Field(default={}, description="as in a fleet file")
     fleet: Path | None = Field(default=None, description="a fleet file, instead of `clusters`")
     impact: Literal["observe", "rehearse", "exercise", "disrupt"] = Field(
@@ -394,6 +427,14 @@ class DrillSpec(_Part):
     )
     next_date: Date | None = None
     retention: str = Field(default="", description="how long the evidence is kept")
+
+    @property
+    def is_discussion(self) -> bool:
+        """Whether it is a tabletop that only asks the questions of ``steps``."""
+        others = [self.clusters, self.fleet, self.probe, self.ledger, self.setup, self.steady_state]
+        if self.type != "tabletop" or any(others):
+            return False
+        return all(step.manual and not step.rollback for step in self.steps)
 
 
 def walk(parent: DrillSpec | Step, location: Location = ()) -> Iterator[tuple[Location, Step]]:

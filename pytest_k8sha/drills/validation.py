@@ -9,7 +9,9 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.notifications.receivers import resolve
 from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
 from pytest_k8sha.disaster_recovery.continuity import bia
+from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
+from pytest_k8sha.drills import tabletop_validation
 from pytest_k8sha.drills.spec import KINDS, Condition, Standby, Step, walk
 from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
 from pytest_k8sha.faults.chaos.abort import Abort
@@ -52,6 +54,17 @@ class Validation(StepValidation):
                 self.invalid.add(location[0])
 
         self._objectives()
+        self._tabletop()
+
+    def _tabletop(self) -> None:
+        if self.invalid & {"held", "people", "type"}:
+            return
+
+        errors = tabletop_validation.errors(
+            self.drill.spec, steps_are_valid="steps" not in self.invalid
+        )
+        for location, message in errors:
+            self.report(location, message)
 
     def _people(self) -> None:
         """The operator, the witness and the approver must be different people."""
@@ -62,7 +75,7 @@ class Validation(StepValidation):
             ("witness", "operator"),
         ):
             name = getattr(people, role)
-            if name.casefold().split() == getattr(people, other).casefold().split():
+            if same_person(name, getattr(people, other)):
                 self.report(
                     ("people", role),
                     f"{name!r} is also the {other}; the {role} must be another person",
@@ -268,6 +281,8 @@ class Validation(StepValidation):
             )
 
         self.drill.objectives[name] = Clause(name, "<=", limit, f"{name} <= {text_of(limit)}")
+        if promised is not None:
+            self.drill.bia_limits[name] = promised
         if self.invalid & {"steps", "probe", "ledger"}:
             return
 

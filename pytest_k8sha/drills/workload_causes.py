@@ -28,6 +28,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
+from pytest_k8sha.drills import spread_causes
 from pytest_k8sha.rules.workloads.objects import Object, budget_selects
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
 
@@ -70,6 +71,7 @@ class Namespace:
     events: list[Object] = field(default_factory=list)
     budgets: list[Object] = field(default_factory=list)
     services: list[Object] = field(default_factory=list)
+    has_all_pods: bool = True
 
 
 def find(namespace: Namespace, nodes: Nodes, only: Object | None = None) -> list[Cause]:
@@ -96,10 +98,17 @@ def _of_pods(pods: list[Object], namespace: Namespace, nodes: Nodes) -> Iterator
     """Yields one cause for all pods of an owner that have the same reason, by rank."""
     groups: dict[tuple[int, str, str], list[Cause]] = {}
     for pod in pods:
+        # Only the first pod of a group is described, and finding its constraint takes a pass over all nodes.
+        owner = _owner(pod, namespace)
+        unschedulable = groups.get((_STUCK, owner, "Unschedulable"))
+        if unschedulable and condition(pod, "PodScheduled").get("reason") == "Unschedulable":
+            unschedulable.append(unschedulable[0])
+            continue
+
         ranked = _of_pod(_without_output(pod), namespace, nodes)
         if ranked:
             rank, cause = ranked
-            groups.setdefault((rank, _owner(pod, namespace), cause.reason), []).append(cause)
+            groups.setdefault((rank, owner, cause.reason), []).append(cause)
 
     for key in sorted(groups):
         _, owner, _ = key
@@ -167,7 +176,7 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     failure = next(failures.of_pods([pod], namespace.pods, namespace.events), None)
     if failure:
         if not node:
-            return _STUCK, _unschedulable(pod, failure, nodes)
+            return _STUCK, _unschedulable(pod, failure, namespace, nodes)
 
         return _STUCK, _cannot_start(failure, namespace)
 
@@ -244,8 +253,10 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
     )
 
 
-def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Cause:
-    """Describes a pod that has no node. Names its node selector or affinity if that allows no
+def _unschedulable(
+    pod: Object, failure: failures.Failure, namespace: Namespace, nodes: Nodes
+) -> Cause:
+    """Describes a pod that has no node. Names its node selector, affinity or spread constraint if that allows no
     working node.
     """
     message = "cannot be scheduled"
@@ -261,6 +272,12 @@ def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Caus
         )
         message += f": {rules} allows {allowed}"
         remedy = f"remove or widen {' and '.join(fields)}, so that the pods can run on the remaining nodes"
+    elif nodes.complete and namespace.has_all_pods:
+        unavailable = nodes.down | nodes.cordoned
+        spread = spread_causes.explain(pod, namespace.pods, nodes.items, unavailable)
+        if spread:
+            message += f": {spread.text}"
+            remedy = spread.remedy
 
     # The scheduler's message ends with its attempts to make room, which do not explain the failure.
     scheduler = failure.message.partition(" preemption: ")[0].removesuffix(

@@ -35,6 +35,8 @@ class DrillFile(pytest.File):
         except K8shaError as error:
             raise self.CollectError(str(error)) from error
 
+        if overrides and option.k8sha_fleet:
+            drill.fleet_override = self.config.invocation_params.dir / option.k8sha_fleet
         yield DrillItem.from_parent(self, name=drill.name, drill=drill)
 
 
@@ -52,7 +54,10 @@ class DrillItem(pytest.Item):
                 )
             )
 
-        if self.config.getoption("capture", "no") != "no" and any(
+        if drill.spec.held:  # each session would add another record of the same tabletop
+            reason = "not evaluated: the tabletop was already held; `k8sha drill run` records it"
+            self.add_marker(pytest.mark.skip(reason))
+        elif self.config.getoption("capture", "no") != "no" and any(
             step.manual for _, step in drill.planned_steps()
         ):
             self.add_marker(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal
@@ -14,12 +15,13 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import raw_lines
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.reports import controls, copies, html, labels
+from pytest_k8sha.reports import controls, copies, drill_changes, html, labels
 from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+        DrillFinding,
         DrillResult,
         Event,
         Objective,
@@ -31,7 +33,14 @@ OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14
 """The number of rows that fit on the two pages. The appendices list all rows."""
 CAUSE_ROWS, ROWS_BESIDE_CAUSES = 3, 4
 """The number of causes on the first page, and of objectives and events that then still fit."""
+DEVIATION_ROWS = 4
+FINDING_ROWS = 4
+"""The number of findings that always fit on the second page, with two lines each."""
 
+# Low estimates of the characters in a printed line.
+_PAGE_COLUMNS = 100
+_FINDING_COLUMNS = 50
+_OWNER_COLUMNS = 22
 _PRINTED_AXIS = 680
 _AXIS_MARGIN = 12
 _MARKER_WIDTH = 21
@@ -77,6 +86,7 @@ def render(
         plan=drill.plan,
         report=DrillReport(drill),
         earlier=earlier,
+        changes=drill_changes.compare(earlier, drill) if earlier else None,
         mapping=mapping or controls.load(),
         notes=list(notes),
     )
@@ -93,10 +103,11 @@ class DrillReport:
     def __init__(self, drill: DrillResult) -> None:
         self.drill = drill
         self.model = merge(drill.records)
-        self.timeline = list(enumerate(drill.timeline, start=1))
+        self.timeline = list(enumerate(_with_one_recovery_time(drill), start=1))
         self.fault = next((event for _, event in self.timeline if event.kind == "fault"), None)
         recorded = {event.kind for _, event in self.timeline}
-        self.unrecorded = [kind for kind in MILESTONES if kind not in recorded]
+        expected = ("alarm", "decision") if drill.plan.is_discussion else MILESTONES
+        self.unrecorded = [kind for kind in expected if kind not in recorded]
 
         self.diagnosis = drill.end.diagnosis
         self.causes = self.diagnosis.causes[:CAUSE_ROWS] if self.diagnosis else ()
@@ -115,6 +126,62 @@ class DrillReport:
         self.deviations = [f"Not rolled back: {leftover}" for leftover in drill.end.leftovers]
         for event in drill.deviations:
             self.deviations.append(f"{self.clock(event.time)} · {event.text or event.kind}")
+
+        self.signed_deviations = self.deviations[:DEVIATION_ROWS]
+        self.full_findings = self._select_full_findings()
+        self.missed = [row for row in drill.objectives.values() if row.verdict is Verdict.FAILED]
+
+    def _select_full_findings(self) -> list[DrillFinding]:
+        """Returns the findings that fit on the second page in full, in the room that the other tables leave."""
+        room = 2.0 * FINDING_ROWS
+        room += 1.3 * (STEP_ROWS - len(self.steps))  # a row has a line and its padding
+        room += 2 * (DEVIATION_ROWS - len(self.signed_deviations))
+
+        findings = []
+        for finding in self.findings:
+            text = _lines(finding.text, _FINDING_COLUMNS) + _lines(finding.remedy, _FINDING_COLUMNS)
+            room -= max(text, _lines(finding.owner, _OWNER_COLUMNS)) + 0.5
+            if room < 0:
+                break
+            findings.append(finding)
+        return findings
+
+    @property
+    def reason_fits(self) -> bool:
+        """Whether the first page has room for the whole reason of the verdict: three lines, and its unused rows."""
+        rows = OBJECTIVE_ROWS + EVENT_ROWS
+        used = len(self.objectives) + 2 * len(self.milestones)
+        if self.explains_outage:
+            rows = 2 * ROWS_BESIDE_CAUSES + 1 + 2 * CAUSE_ROWS
+            used = len(self.objectives) + len(self.milestones) + 2 * max(len(self.causes), 1)
+
+        return _lines(self.drill.end.reason, _PAGE_COLUMNS) <= 3 + rows - used
+
+    @property
+    def sources(self) -> str:
+        """Where the objectives come from, such as ``RTO, RPO: the business impact analysis bia.yaml``."""
+        by_origin: dict[str, list[str]] = {}
+        for objective in self.drill.objectives.values():
+            by_origin.setdefault(objective.origin, []).append(self.label(objective))
+        return "; ".join(f"{', '.join(names)}: {origin}" for origin, names in by_origin.items())
+
+    @property
+    def duration(self) -> str:
+        if self.drill.duration is not None:
+            return labels.seconds(self.drill.duration)
+        return "not stated" if self.drill.recorded_afterwards else "no end recorded"
+
+    @staticmethod
+    def date(drill: DrillResult) -> str:
+        """Formats when a drill took place. A tabletop that was recorded afterwards has no time of day."""
+        if drill.recorded_afterwards:
+            return str(drill.started.date())
+        return html.when(drill.started.isoformat())
+
+    def other_run(self, other: DrillResult) -> str:
+        """Names the run that this one is compared with, and says so if the two were given in the wrong order."""
+        order = ", which is the later run" if other.started > self.drill.started else ""
+        return f"{other.plan.name} of {self.date(other)} ({other.verdict}){order}"
 
     def _select_milestones(self) -> list[tuple[int, Event]]:
         """Prefers the first event of each kind, and then the last."""
@@ -147,14 +214,22 @@ class DrillReport:
         """The verdict and the objectives that were met, such as ``Passed: 2 of 2 objectives met``."""
         verdict = str(self.drill.verdict).capitalize()
         objectives = self.drill.objectives.values()
-        if not objectives or not self.drill.intact:
+        if not self.drill.intact:
             return verdict
+
+        findings = ""
+        if self.findings and self.drill.verdict is Verdict.PASSED:
+            findings = f", with {labels.plural(len(self.findings), 'finding')}"
+        if not objectives:
+            return f"{verdict}{findings}"
 
         met = sum(objective.verdict is Verdict.PASSED for objective in objectives)
         # A drill can meet all of its objectives and still not pass: "Failed, with 2 of 2 objectives met".
         despite_objectives = met == len(objectives) and self.drill.verdict is not Verdict.PASSED
         link = ", with" if despite_objectives else ":"
-        return f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met"
+        return (
+            f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met{findings}"
+        )
 
     @cached_property
     def warnings(self) -> list[str]:
@@ -175,7 +250,14 @@ class DrillReport:
             warnings.append("Not every change was rolled back.")
         if drill.plan.type == "tabletop":
             warnings.append("This was a tabletop exercise.")
-        if "withheld" in drill.records[-1].lines[-1]["data"]:
+        if drill.recorded_afterwards:
+            written = drill.recorded_afterwards.date()
+            warnings.append(
+                f"It was recorded afterwards, on {written}. The operator states that it was held on {self.date(drill)}."
+            )
+        if drill.back_after_removal:
+            warnings.append(f"The service came back {drill_record.AFTER_REMOVAL}.")
+        if drill.is_withheld:
             warnings.append("Names and addresses are withheld in this copy.")
         return warnings
 
@@ -310,6 +392,21 @@ class DrillReport:
                 is_nested = isinstance(value, dict | list)
                 parts.append(f"{key} ({text})" if is_nested else f"{key}: {text}")
         return ", ".join(parts)
+
+
+def _with_one_recovery_time(drill: DrillResult) -> list[Event]:
+    """Returns the timeline. Earlier releases stated a recovery time for an outage that only the drill had ended."""
+    outdated = [event for event in drill.back_after_removal if event.after_removal is None]
+    update = {"text": drill_record.AFTER_REMOVAL}
+    return [
+        event.model_copy(update=update) if event in outdated else event for event in drill.timeline
+    ]
+
+
+def _lines(text: str, columns: int) -> int:
+    """Estimates the printed lines of a text. Capitals and characters outside ASCII count twice."""
+    widened = "".join(char * 2 if char.isupper() or not char.isascii() else char for char in text)
+    return len(textwrap.wrap(widened, columns))
 
 
 def _urgency(verdict: Verdict) -> int:

@@ -39,6 +39,9 @@ EventKind = Literal[
     "deviation",
 ]
 
+AFTER_REMOVAL = "only after the drill removed the fault"
+"""What a ``service back`` event says instead of a recovery time, if the service did not recover by itself."""
+
 
 class _Model(BaseModel):
     model_config = ConfigDict(frozen=True)
@@ -380,6 +383,11 @@ class DrillResult:
         if self.end.verdict is Verdict.PASSED and not self.intact:
             return Verdict.INCONCLUSIVE
         return self.end.verdict
+
+    @property
+    def is_withheld(self) -> bool:
+        """Whether it was read from a copy in which names and addresses are withheld."""
+        return any("withheld" in record.lines[-1]["data"] for record in self.records)
 
     @property
     def resumed(self) -> bool:

@@ -112,6 +112,10 @@ def test_replicas_that_cannot_move_miss_the_rto(home: Home, tmp_path: Path) -> N
         "Unschedulable",
         True,
     )
+    assert len(result.back_after_removal) == 1
+    assert (
+        "nodeTaintsPolicy: Honor in topologySpreadConstraints[0]" in result.end.findings[0].remedy
+    )
 
 
 def test_a_workload_that_is_pinned_to_the_lost_zone(home: Home, tmp_path: Path) -> None:

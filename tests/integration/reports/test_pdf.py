@@ -54,6 +54,23 @@ def test_the_longest_drill_has_two_pages_before_its_appendices(tmp_path: Path, c
     assert pdf.page_count(pdf.write(without_appendices, tmp_path / "report.pdf").read_bytes()) == 2
 
 
+@pytest.mark.parametrize(
+    "words", ["The runbook link is dead. ", "数据库无法切换。", "WRONG DOMAIN "]
+)
+def test_findings_in_full_leave_room_for_the_signatures(tmp_path: Path, words: str) -> None:
+    """A short drill uses its free room for the whole reason and for whole findings, and still has two pages."""
+    (result,) = load(write_drill(tmp_path, rto=(70, 71), diagnosis=DIAGNOSIS))
+    findings = (Finding(subject="a", text=words * 7, owner="Ada"),) * 20
+    result.end = result.end.model_copy(update={"findings": findings, "reason": words * 22})
+
+    report = drill.DrillReport(result)
+    assert report.reason_fits
+    assert report.full_findings
+
+    without_appendices = re.sub(r"(?s)<section>.*</section>", "", drill.render(result))
+    assert pdf.page_count(pdf.render(without_appendices)) == 2
+
+
 def test_the_pdf_of_a_run_is_short(tmp_path: Path) -> None:
     """82 results take at most three pages."""
     report_sample.write(tmp_path / "record.jsonl")

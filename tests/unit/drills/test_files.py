@@ -121,6 +121,16 @@ def test_bundled_drills_are_valid() -> None:
         assert files.load(path).duration(longest=False) > 0
 
 
+def test_new_asks_for_a_witness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The operator is refused as the witness, and the findings get a file."""
+    monkeypatch.chdir(tmp_path)
+    CliRunner().invoke(app, ["drill", "new"], input="tabletop\nshop\n2m\nAda\nCarla\nada\nLi\n")
+
+    spec = files.load(Path("drills", "tabletop.drill.yaml")).spec
+    assert spec.people.witness == "Li"
+    assert spec.improvements == Path("../improvements.yaml")
+
+
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_new_writes_a_valid_drill(
     scenario: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

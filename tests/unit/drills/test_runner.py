@@ -26,12 +26,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-@pytest.fixture(autouse=True)
-def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
-    monkeypatch.delenv("K8SHA_NOTIFY", raising=False)
-
-
 def run(folder: Path, body: str) -> drill_record.DrillResult:
     return Runner(files.load(drill_file(folder, body)), folder, print).run()
 

@@ -1,0 +1,65 @@
+"""Computes the digest of a drill's input file. A digest confirms a guessed password, so it must not cover a secret."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from pathlib import Path
+
+from pytest_k8sha.core.safety.redact import Redactor, is_credential
+from pytest_k8sha.core.yaml_io.encoding import decoded
+from pytest_k8sha.disaster_recovery.continuity.drill_record import InputFile
+
+CREDENTIALS = "credentials"
+"""The purpose of a file that is known to hold secrets."""
+
+_SEARCHED_SIZE = 4 * 1024 * 1024
+"""A larger file, such as a backup, is not searched for secrets."""
+_SECRET_NAME = re.compile(
+    r"\.env(\..*)?|.*\.(env|key|pem|p12|pfx|kubeconfig)|kubeconfig|credentials|\.netrc|\.pgpass"
+)
+
+
+def describe(path: Path, name: str, purpose: str) -> InputFile:
+    """Returns the entry of a file for the record, where it is called ``name``."""
+    secret = InputFile(path=name, purpose=purpose, kind="secret")
+    if purpose == CREDENTIALS or _SECRET_NAME.fullmatch(path.name.lower()):
+        return secret
+
+    try:
+        text = _text(path)
+        with path.open("rb") as file:
+            digest = hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError:
+        return InputFile(path=name, purpose=purpose, kind="unreadable")
+
+    # One YAML document at a time: otherwise a Secret would also mask the data of a ConfigMap in the same file.
+    documents = re.split(r"(?m)^(?=---\s)", text)
+    masked = "".join(map(Redactor().text, documents))
+    if masked != text:
+        digest = hashlib.sha256(masked.encode()).hexdigest()
+        return InputFile(path=name, purpose=purpose, sha256=digest, kind="masked")
+
+    if _may_be_bare_secret(path, text):
+        return secret
+    return InputFile(path=name, purpose=purpose, sha256=digest)
+
+
+def _text(path: Path) -> str:
+    """Returns the text in which to look for secrets."""
+    if path.stat().st_size > _SEARCHED_SIZE:
+        return ""
+
+    content = path.read_bytes()
+    try:
+        return decoded(content)
+    except UnicodeError:
+        # Latin-1 keeps each byte, and the names of credentials are ASCII.
+        return content.decode("latin-1")
+
+
+def _may_be_bare_secret(path: Path, text: str) -> bool:
+    """Returns whether a file may hold only a password or a token, without a key that says so."""
+    if path.suffix.lower() in {".json", ".yaml", ".yml", ".sh", ".py"}:
+        return False
+    return is_credential(path.stem) or len(text.split()) == 1

@@ -1,0 +1,59 @@
+"""Implements the manual step: a question that is answered live, or in the file of a tabletop that was already held."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding
+from pytest_k8sha.drills.checkpoint import Answer, Question
+from pytest_k8sha.drills.context import Context, StepOutcome
+from pytest_k8sha.faults.chaos.spec import text_of
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+    from pytest_k8sha.drills.spec import Manual, Step
+
+_HOW_TO_ANSWER = "k8sha drill answer TEXT --name NAME [--finding TEXT OWNER DUE]"
+
+
+def ask(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutcome:
+    """Asks a person, and waits for `k8sha drill answer`."""
+    person = context.drill.spec.people.in_role(prompt.by)
+    question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
+    context.checkpoint.ask(question)
+    context.recorder.say(f"question {step_id}: {prompt.question} ({_HOW_TO_ANSWER})")
+    try:
+        answer = context.wait(lambda: context.checkpoint.answer_to(question), step.timeout)
+    finally:
+        context.checkpoint.withdraw(question)
+
+    if answer is None:
+        return StepOutcome(f"no answer within {text_of(step.timeout)}", Verdict.INCONCLUSIVE)
+
+    return _outcome(prompt, answer, step_id, context.recorder.wall())
+
+
+def from_file(context: Context, prompt: Manual, step_id: str) -> StepOutcome:
+    """Returns the outcome of an answer that stands in the drill file. When it was given is unknown."""
+    name = context.drill.spec.people.in_role(prompt.by) or prompt.answered_by
+    answer = Answer(text=prompt.answer.strip(), name=name.strip(), findings=prompt.findings)
+    return _outcome(prompt, answer, step_id, None)
+
+
+def _outcome(prompt: Manual, answer: Answer, step_id: str, time: datetime | None) -> StepOutcome:
+    findings = tuple(
+        DrillFinding(subject=finding.text, step=step_id, **finding.model_dump())
+        for finding in answer.findings
+    )
+    fields = {
+        "answer": answer.text,
+        "answered_by": answer.name,
+        "answered_at": time,
+        "findings": findings,
+    }
+    if prompt.expect and answer.text.casefold() != prompt.expect.casefold():
+        return StepOutcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
+
+    return StepOutcome("answered", fields=fields)
