@@ -35,6 +35,8 @@ IMAGES = frozenset({"ErrImagePull", "ImagePullBackOff", "RegistryUnavailable", "
 """The reasons for which a container waits for its image (``pkg/kubelet/images/types.go``). The two below are
 permanent."""
 NO_IMAGE = frozenset({"ErrImageNeverPull", "InvalidImageName"})
+CANNOT_START = IMAGES | NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
+"""The reasons of a waiting container that the kubelet cannot create."""
 
 _REFUSED = re.compile(
     "not found|does not exist|denied|unauthorized|authorization failed|manifest unknown|no match for platform",

@@ -26,9 +26,6 @@ if TYPE_CHECKING:
 CRASH_LOOP_RESTARTS = 2
 """The number of restarts after which a container that is down again counts as crash-looping."""
 NOT_READY = "NotReady"
-_CANNOT_START = (
-    failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
-)
 _PREEMPT = (
     "if the node is full, set spec.template.spec.priorityClassName to a class above that of the node's other pods, so "
     "that the scheduler evicts one of them; otherwise remove the conflict that the scheduler names"
@@ -153,7 +150,7 @@ def _stuck_failure(pod: Object) -> Failure | None:
     """
     failure = _redacted(next(failures.of_pods([pod], [], []), None))
     ready = condition(pod, "Ready")
-    if failure and failure.reason in _CANNOT_START:
+    if failure and failure.reason in failures.CANNOT_START:
         if failure.reason.startswith("Create"):
             return failure
         return replace(failure, remedy="")

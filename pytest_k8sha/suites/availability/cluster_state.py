@@ -169,6 +169,7 @@ def _add_source(state: ClusterState, kinds: list[Kind]) -> None:
 
     for obj in facts.get(origin.UNHEALTHY, ()):
         state.put(obj)
+    state.omitted = facts.get(origin.UNHEALTHY_OMITTED, {})
 
 
 def _node_offers(cluster: Cluster) -> Callable[[Object], bool]:

@@ -137,3 +137,7 @@ def _judge_unread(state: ClusterState, judge: Judge) -> None:
 
     for resource, error in state.errors.items():
         judge.inconclusive(ObjectRef.for_name(resource), f"they could not be listed: {error}")
+
+    for description, count in state.omitted.items():
+        reason = f"the source has {count} more than its copy keeps; run the check on the source to see all"
+        judge.inconclusive(ObjectRef.for_name(description), reason)

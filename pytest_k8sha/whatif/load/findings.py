@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.rules.usage import figures
 from pytest_k8sha.whatif import verdicts
 
 if TYPE_CHECKING:
@@ -101,7 +102,7 @@ def _describe_workload(load: WorkloadLoad, basis: str) -> str:
     demand = load.demand
     pods = "pod needs" if demand.pods == 1 else f"{demand.pods} pods need"
     bound = "the CPU limit" if demand.has_limit else "the CPU that the node has left"
-    amounts = f"{_millicores(demand.needed)} instead of {_millicores(demand.used)}"
+    amounts = f"{figures.cores(demand.needed)} instead of {figures.cores(demand.used)}"
     text = (
         f"{_setting(load.outcome)}, the remaining {pods} {demand.share * 100:.0f} % of {bound} "
         f"(container {demand.container}: {amounts}, from {basis})"
@@ -121,7 +122,7 @@ def _workload_remedy(load: WorkloadLoad) -> str:
     field = "limit" if demand.has_limit else "request"
     return (
         f"{more_pods}, and spread the pods over nodes and zones; or, if the nodes have room, raise "
-        f"the CPU {field} of container {demand.container} well above {_millicores(demand.needed)}"
+        f"the CPU {field} of container {demand.container} well above {figures.cores(demand.needed)}"
     )
 
 
@@ -170,7 +171,3 @@ def _report_nodes(judge: Judge, history: UsageHistory, resource: Resource, load:
 def _setting(outcome: ScenarioOutcome) -> str:
     text = verdicts.setting(outcome.scenario)
     return text[0].lower() + text[1:]
-
-
-def _millicores(cores: float) -> str:
-    return f"{cores * 1000:.0f}m"

@@ -71,6 +71,7 @@ def load(
     store = Store(control_plane.etcd(state))
     faults = LocalProvider().faults(state)
     hidden = unhealthy.hidden_by_copy(snapshot)
+    omitted_counts = unhealthy.omitted(snapshot)
 
     # Only the running API server tells what it serves. That is nearly always the stable versions, so start with those,
     # and start again only if the guess was wrong.
@@ -95,7 +96,7 @@ def load(
         snapshot.notes.append(f"The copy differs from the source: {difference}.")
 
     namespace = client.resource("v1", "Namespace").get(origin.NAMESPACE)
-    store.put("namespaces", [origin.recorded(namespace, snapshot, hidden)])
+    store.put("namespaces", [origin.recorded(namespace, snapshot, hidden, omitted_counts)])
     return snapshot, differences
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.capabilities import ANNOTATION_COPY_OF
@@ -20,20 +20,32 @@ NAMESPACE = "kube-system"
 ANNOTATION = ANNOTATION_COPY_OF
 UNHEALTHY = "unhealthy"
 """The optional fact that holds `unhealthy.hidden_by_copy`."""
+UNHEALTHY_OMITTED = "unhealthy_omitted"
+"""The optional fact that holds `unhealthy.omitted`."""
 _FIELDS = ("source", "version", "taken", "unread", "notes")
 _NO_MAP = DependencyMap(gaps={"addresses": "the snapshot is from an earlier release"})
 
 
 def recorded(
-    namespace: Object, snapshot: ClusterSnapshot, unhealthy: Sequence[Object] = ()
+    namespace: Object,
+    snapshot: ClusterSnapshot,
+    unhealthy: Sequence[Object] = (),
+    omitted: Mapping[str, int] | None = None,
 ) -> Object:
     """Returns the copy's kube-system namespace, annotated with the source's facts and dependency
     map.
     """
-    facts = json.dumps({name: getattr(snapshot, name) for name in _FIELDS} | {UNHEALTHY: unhealthy})
+    facts = {name: getattr(snapshot, name) for name in _FIELDS}
+    facts[UNHEALTHY] = unhealthy
+    if omitted:
+        facts[UNHEALTHY_OMITTED] = omitted
+
     return annotated(
         namespace,
-        {ANNOTATION: facts, declared.ANNOTATION: declared.packed(snapshot.dependencies or _NO_MAP)},
+        {
+            ANNOTATION: json.dumps(facts),
+            declared.ANNOTATION: declared.packed(snapshot.dependencies or _NO_MAP),
+        },
     )
 
 

@@ -22,10 +22,30 @@ _RESET_CONDITIONS = ("MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUn
 
 def hidden_by_copy(snapshot: ClusterSnapshot) -> list[Object]:
     """Returns the unavailable APIServices, terminating namespaces and nodes under pressure, with few fields."""
+    kept = []
+    for objects in _by_description(snapshot).values():
+        kept += objects[:_LIMIT]
+    return [_reduced(obj) for obj in kept]
+
+
+def omitted(snapshot: ClusterSnapshot) -> dict[str, int]:
+    """Returns how many objects `hidden_by_copy` leaves out, by a description such as "terminating namespaces"."""
+    counts = {}
+    for description, objects in _by_description(snapshot).items():
+        if len(objects) > _LIMIT:
+            counts[description] = len(objects) - _LIMIT
+    return counts
+
+
+def _by_description(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
     services = [obj for obj in snapshot[API_SERVICES] if _has(obj, "Available", "False")]
     namespaces = [obj for obj in snapshot["namespaces"] if is_being_deleted(obj)]
     nodes = [obj for obj in snapshot["nodes"] if _is_under_pressure(obj)]
-    return [_reduced(obj) for objects in (services, namespaces, nodes) for obj in objects[:_LIMIT]]
+    return {
+        "unavailable APIServices": services,
+        "terminating namespaces": namespaces,
+        "nodes under pressure": nodes,
+    }
 
 
 def _has(obj: Object, name: str, status: str) -> bool:

@@ -38,9 +38,6 @@ CRASHES = 3
 KILLS = 2
 """The number of evictions, or of restarts that end with a lack of memory, that is no longer an accident."""
 
-_CANNOT_START = (
-    failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
-)
 # The reasons with which a kubelet evicts or rejects a pod. Those of a node's shutdown are not among them.
 _EVICTED = (
     "Evicted",
@@ -110,7 +107,7 @@ def _of_unready_member(state: ClusterState, pod: Object, container: Object) -> I
 
 def _of_waiting(state: ClusterState, pod: Object, container: Object) -> Iterator[Symptom]:
     waiting = value_at(container, "state.waiting") or {}
-    if waiting.get("reason") in _CANNOT_START:
+    if waiting.get("reason") in failures.CANNOT_START:
         grace = state.grace
     elif waiting.get("reason") == "ContainerCreating":
         grace = IN_PROGRESS

@@ -75,6 +75,8 @@ class ClusterState:
     """For a copy, the time of its snapshot."""
     may_get_node: Callable[[Object], bool] = field(default=lambda _: False)
     """Whether a node autoscaler may add a node for a pod spec."""
+    omitted: dict[str, int] = field(default_factory=dict)
+    """For a copy, how many unhealthy objects of its source it lacks, by their description."""
     _by_name: dict[GroupKind, dict[tuple[str, str], Object]] = field(default_factory=dict)
 
     def of_kind(self, group: str, kind: str) -> list[Object]:
