@@ -24,9 +24,6 @@ _MAX_COMPARED = 200
 def addresses(applied: ManifestSet) -> Iterator[Finding]:
     """Reports the addresses that name no Service, or no port of it. They are warnings: another chart may create the
     Service, and a setting may be unused."""
-    if not applied.inventory.services:
-        return
-
     stopped = {str(each) for each in applied.inventory.workloads if not each.replicas}
     failures: dict[tuple[str, str], Finding] = {}
     for address in applied.dependencies.unresolved:

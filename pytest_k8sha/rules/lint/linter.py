@@ -45,6 +45,7 @@ from pytest_k8sha.rules.lint.tenants import definitions
 from pytest_k8sha.rules.lint.unrendered import KIND, KUSTOMIZATIONS, text_of
 from pytest_k8sha.rules.lint.validation import REFUSED
 from pytest_k8sha.rules.lint.variables import has_likely_placeholder
+from pytest_k8sha.rules.workloads import unresolved_addresses
 from pytest_k8sha.rules.workloads.purposes import purposes
 
 if TYPE_CHECKING:
@@ -84,6 +85,8 @@ class Result(LintResult):
     renderings: refusals.Renderings = field(default_factory=refusals.Renderings)
     has_unchecked_manifests: bool = False
     """Whether the input has a chart, a kustomization or a templated manifest that was not checked."""
+    unresolved_addresses: list[str] = field(default_factory=list, kw_only=True)
+    """The workloads and settings among ``unknown`` that name a Service that is not in the manifests."""
 
     @property
     def is_gate(self) -> bool:
@@ -396,6 +399,9 @@ def _run_checks(
         unchecked.pop(id(manifest), None)
         if outcome.verdict is Verdict.INCONCLUSIVE:
             result.unknown.append((check, outcome.subject, outcome.seen))
+            code, _, setting = outcome.code.partition(":")
+            if code == unresolved_addresses.CODE:
+                result.unresolved_addresses.append(f"{outcome.subject} ({setting})")
             continue
 
         result.judged += 1

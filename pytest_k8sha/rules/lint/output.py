@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.lint import rules
 from pytest_k8sha.rules.lint.engine import output
 from pytest_k8sha.rules.lint.engine.sarif import sarif_notification
@@ -36,6 +37,9 @@ def _not_checked(result: Result) -> Iterator[str]:
     elif result.nothing_checked:
         yield "nothing was checked"
 
+    if result.unresolved_addresses:
+        settings = list(dict.fromkeys(result.unresolved_addresses))
+        yield f"addresses of Services that are not in these manifests: {listed(settings, NAMED)}"
     if result.unknown:
         results = output.counted(len(result.unknown), "result")
         yield f"{results} unknown from the manifests alone: --format json gives the reasons"
@@ -52,10 +56,10 @@ def _skipped_lines(skipped: Sequence[Skipped]) -> Iterator[str]:
         groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
 
     for (type_, reason), names in groups.items():
-        listed = ", ".join(_with_count(name, count) for name, count in names.most_common(NAMED))
+        shown = ", ".join(_with_count(name, count) for name, count in names.most_common(NAMED))
         if len(names) > NAMED:
-            listed = f"{listed} and {len(names) - NAMED} more in --format json"
-        yield f"not checked: {output.counted(names.total(), type_)} ({reason}): {listed}"
+            shown = f"{shown} and {len(names) - NAMED} more in --format json"
+        yield f"not checked: {output.counted(names.total(), type_)} ({reason}): {shown}"
 
 
 def _with_count(name: str, count: int) -> str:

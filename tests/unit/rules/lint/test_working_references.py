@@ -11,6 +11,7 @@ import yaml
 from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules.lint import output
 from pytest_k8sha.rules.lint.containers.cluster_check import templates
 from pytest_k8sha.rules.lint.files import Text, Texts
 from pytest_k8sha.rules.lint.linter import lint
@@ -211,6 +212,19 @@ def test_a_required_affinity_selects_pods(shop, app, expected):
 def test_an_address_is_reported_with_a_sign_of_a_mistake(shop, host, expected):
     shop.container["env"][0]["value"] = f"http://{host}"
     assert shop.linted("AVL-SEL-002") == expected
+
+
+@pytest.mark.parametrize("has_services", [True, False])
+def test_the_address_of_a_missing_service_is_named_without_a_finding(shop, has_services):
+    """The Service may be deployed from elsewhere, or its name may be wrong."""
+    shop.container["env"] = [{"name": "DB_ADDR", "value": "nosuch:5432"}]
+    if not has_services:
+        shop.objects = [shop.get("Deployment", "web")]
+
+    result = lint(Texts([Text("shop.yaml", yaml.safe_dump_all(shop.objects))]))
+
+    assert "Deployment shop/web (DB_ADDR)" in "\n".join(output.text(result))
+    assert shop.linted("AVL-SEL-002") == ""
 
 
 def test_a_stored_address_needs_no_port():
