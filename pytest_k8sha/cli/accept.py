@@ -277,7 +277,7 @@ def _for_problems(
 ) -> list[Rule]:
     """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
     so that they keep their reasons."""
-    from pytest_k8sha.reports.exceptions import rule_for_problems
+    from pytest_k8sha.reports.exceptions import rule_for, rule_for_problems
     from pytest_k8sha.reports.problem_lookup import matching, unknown
     from pytest_k8sha.reports.problems import problems
 
@@ -310,7 +310,12 @@ def _for_problems(
 
     rules = []
     for (_, _, field, value), group in (open_groups or groups).items():
-        rules.append(rule_for_problems(group, **{field: value}, **terms))
+        if field == "object" and group[0].call:
+            # An exception for the caller would replace the one for another of its calls.
+            for problem in group:
+                rules += [rule_for(finding, model, **terms) for finding in problem.findings]
+        else:
+            rules.append(rule_for_problems(group, **{field: value}, **terms))
     return rules
 
 

@@ -10,7 +10,7 @@ import click
 
 from pytest_k8sha.cli import catalog, console, options, recorded_run
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import fix_plan, problem_lookup
+from pytest_k8sha.reports import fix_plan, fix_text, problem_lookup, searches
 from pytest_k8sha.reports.model import ReportModel
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.problems.cause_table import cause_table
@@ -65,7 +65,8 @@ def explain(
         checks = _catalogue(paths) | checks
 
     check = _check_named(reference, checks)
-    causes = cause_table().causes
+    search_kinds = {kind.cause: kind for kind in searches.KINDS.values()}
+    causes = [*cause_table().causes, *search_kinds]
     if not (check or matches or reference in causes):
         kind = "no such check or problem"
         if not model.runs:
@@ -80,12 +81,18 @@ def explain(
         console.dump({"checks": described, **json_export.problems_as_json(matches, model)})
         return
 
+    search_kind = (
+        searches.kind_of(matches[0].findings[0]) if matches else search_kinds.get(reference)
+    )
     if check:
         lines = [*_describe_check(checks[check]), *_describe_results(check, model)]
+    elif search_kind:
+        lines = list(_describe_search_kind(search_kind))
     else:
         lines = list(_describe_cause(reference, described, has_problems=bool(matches)))
-        if model.runs and not matches:
-            lines.append("the run has no problem with this cause")
+
+    if model.runs and not check and not matches:
+        lines.append("the run has no problem with this cause")
 
     lines += _describe_problems(matches, model, arguments)
     for line in lines:
@@ -107,7 +114,7 @@ def _checks_of_cause(reference: str, matches: Sequence[Problem]) -> list[str]:
     for problem in matches:
         names += problem.checks
 
-    if not names:
+    if not names and reference in cause_table().causes:
         rows = cause_table().causes[reference].checks
         names = [row.partition(" ")[0] for row in rows]
     return list(dict.fromkeys(names))
@@ -177,6 +184,11 @@ def _describe_cause(
         yield from wrap(f"{check['id']}: {check['title']}", _label("also fails"))
 
 
+def _describe_search_kind(kind: searches.ProblemKind) -> Iterator[str]:
+    yield f"{kind.cause} (severity {kind.severity}, found by a fault search)"
+    yield from wrap(kind.why, _label("why"))
+
+
 def _describe_results(check: str, model: ReportModel) -> Iterator[str]:
     """Yields the verdict of a check on each cluster of the run."""
     results = [result for result in (*model.results, *model.absent) if result.name == check]
@@ -193,9 +205,15 @@ def _describe_results(check: str, model: ReportModel) -> Iterator[str]:
 def _describe_problems(
     problems: Sequence[Problem], model: ReportModel, arguments: str
 ) -> Iterator[str]:
+    first_with_remedy: dict[str, Problem] = {}
     for problem in problems[:SHOWN]:
+        remedy = problem.remedy
+        first = first_with_remedy.setdefault(remedy, problem)
+        if problem.call and first is not problem:
+            remedy = f"the same as for {first.id}"
+
         yield ""
-        yield from _describe_problem(problem, model)
+        yield from _describe_problem(problem, remedy, model)
 
     if len(problems) > SHOWN:
         yield f"\nand {len(problems) - SHOWN:,} more: `k8sha findings{arguments}` lists them"
@@ -203,13 +221,15 @@ def _describe_problems(
         yield f"\nto accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
 
 
-def _describe_problem(problem: Problem, model: ReportModel) -> Iterator[str]:
+def _describe_problem(problem: Problem, remedy: str, model: ReportModel) -> Iterator[str]:
     """Yields the title of a problem, its facts, its findings, its remedy and its patch."""
     yield from wrap(problem.title, suffix=f" [{problem.id}]")
 
     facts: list[str] = ["suggestion" if problem.suggestion else problem.label]
     if problem.severity:
         facts.append(problem.severity)
+    if problem.call:
+        facts.append(f"caller {problem.object}")
     if problem.cluster:
         facts.append(f"cluster {problem.cluster}")
     if problem.team:
@@ -224,8 +244,12 @@ def _describe_problem(problem: Problem, model: ReportModel) -> Iterator[str]:
     if len(problem.findings) > SHOWN:
         yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
 
-    if problem.remedy:
-        yield from wrap(problem.remedy, "  remedy: ")
+    if remedy:
+        yield from wrap(remedy, "  remedy: ")
+    if problem.no_fix_reason:
+        yield from wrap(problem.no_fix_reason, "  no patch: ")
+    if problem.replay:
+        yield f"  {fix_text.replay_line(problem)}"
 
     for step in fix_plan.plan([problem], model).steps:
         for line in fix_plan.change_lines(step):

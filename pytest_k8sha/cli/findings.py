@@ -16,14 +16,14 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import gaps, problem_lookup
-from pytest_k8sha.reports.fix_text import unresolved
+from pytest_k8sha.reports.fix_text import replay_line, unresolved
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.problems import Problem, problems
-from pytest_k8sha.reports.screen import cut
+from pytest_k8sha.reports.screen import cut, wrap
 
 SEVERITIES = ("critical", "high", "medium", "low")
-CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "hygiene")
+CONSEQUENCES = ("broken", "exposed", "maintenance", "loss", "dependency", "hygiene")
 
 
 @click.command("findings")
@@ -230,9 +230,20 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     groups = grouped(((problem.cause, problem.suggestion), problem) for problem in problems)
     for group in groups.values():
         yield _heading(group)
-        for problem in group:
-            yield _problem_line(problem)
+        if all(problem.call for problem in group):
+            yield from _search_lines(group)
+        else:
+            yield from map(_problem_line, group)
         yield ""
+
+
+def _search_lines(group: list[Problem]) -> Iterator[str]:
+    """Yields the problems of a fault search with their replay commands, and each remedy once."""
+    for remedy, alike in grouped((problem.remedy, problem) for problem in group).items():
+        for problem in alike:
+            yield _problem_line(problem)
+            yield f"            {replay_line(problem)}"
+        yield from wrap(remedy, "  remedy: ")
 
 
 def _heading(group: list[Problem]) -> str:
@@ -249,7 +260,8 @@ def _problem_line(problem: Problem) -> str:
     team = f"team {problem.team}" if problem.team else ""
     accepted = "accepted" if problem.accepted else ""
     purpose = (problem.purpose or "").replace("-", " ")
-    facts = (problem.cluster, team, purpose, _patch_state(problem), accepted)
+    caller = problem.object if problem.call else ""
+    facts = (problem.cluster, caller, team, purpose, _patch_state(problem), accepted)
     notes = [note for note in facts if note]
 
     suffix = f" ({one_line(', '.join(notes))})" if notes else ""

@@ -54,6 +54,13 @@ _MANIFESTS = click.Path(path_type=Path, exists=True)
 @click.option(
     "--upgrade", metavar="VERSION", help="Check an upgrade to this minor version, such as 1.36."
 )
+@click.option(
+    "--dependencies",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True),
+    metavar="RUN",
+    help="The record of a fault search, or its folder, which says which calls are optional. Repeatable.",
+)
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
 @options.teams
 @options.team_label
@@ -71,6 +78,7 @@ def whatif(
     base: Path | None,
     upgrade: str | None,
     skip: tuple[str, ...],
+    dependencies: tuple[Path, ...] = (),
     **values: Any,
 ) -> None:
     """Rehearse failures, changes and upgrades on a copy of a cluster. The cluster itself is only read.
@@ -93,8 +101,11 @@ def whatif(
     if upgrade == "":
         raise UsageError("--upgrade is empty", remedy="give a minor version, such as 1.36")
 
-    question = WhatIf(lose, drain, change, base, upgrade or "")
+    question = WhatIf(lose, drain, change, base, upgrade or "", dependencies)
     question.validate()
+    if dependencies:
+        _validate_searches(dependencies, values["out"])
+
     request = RunRequest(
         cluster=(_cluster_option(snapshot, question),) if snapshot else cluster,
         fleet=fleet,
@@ -114,6 +125,22 @@ def whatif(
             console.say(f"for a pull request: {request.out / MARKDOWN}")
 
     sys.exit(code)
+
+
+def _validate_searches(paths: tuple[Path, ...], out: Path) -> None:
+    """Raises `UsageError` for a record without a search, and for one that this run would replace."""
+    from pytest_k8sha.reports.dependencies import searched
+
+    for path in paths:
+        folder = path if path.is_dir() else path.parent
+        if folder.resolve() == out.resolve():
+            raise UsageError(
+                "this run would replace the record that --dependencies names",
+                value=str(path),
+                remedy="name another folder with --out",
+            )
+
+    searched.read(paths)
 
 
 def _cluster_option(path: Path, question: WhatIf) -> str:

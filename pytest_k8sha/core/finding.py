@@ -55,6 +55,8 @@ class Details(TypedDict, total=False):
     symptom_of: str
     suggestion: bool
     variant: str
+    replay: str
+    no_fix_reason: str
 
 
 @dataclass(frozen=True)
@@ -100,6 +102,10 @@ class Finding:
     the finding is listed as a suggestion, and does not count with ``--fail-on problems``."""
     variant: str = dataclasses.field(default="", compare=False)
     """Selects a more specific title of its cause, without a change of its identity."""
+    replay: str = dataclasses.field(default="", compare=False)
+    """For a problem of a fault search, the command that runs the test with the faults that show it."""
+    no_fix_reason: str = dataclasses.field(default="", compare=False)
+    """Why it has no ``fix``, if findings with its cause usually have one."""
     severity: str | None = None
     """For the finding of a lint rule, a severity that replaces that of the rule."""
 
@@ -173,6 +179,8 @@ class Finding:
             "symptom_of": self.symptom_of,
             "suggestion": self.suggestion,
             "variant": self.variant,
+            "replay": self.replay,
+            "no_fix_reason": self.no_fix_reason,
         }
         for key, value in optional.items():
             if value:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 _TEXTS = frozenset(
     {"reason", "unfinished", "tables", "subject", "seen", "rule", "remedy", "name", "cause"}
 )
-_TEXTS |= {"object", "related", "location"}
+_TEXTS |= {"object", "related", "location", "replay", "no_fix_reason"}
 """The fields of a result, and of a finding, whose text comes from the test."""
 _NOT_TEXT = frozenset({"path", "style"})
 """The attributes of pytest's traceback objects that pytest evaluates."""

@@ -256,7 +256,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
         if session.options.whatif:
             from pytest_k8sha.plugin import dependencies
 
-            dependencies.record_declared(session, cluster, ready.facts)
+            ready.notes += dependencies.record_declared(session, cluster, ready.facts)
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem

@@ -233,8 +233,7 @@ class ClusterInTest:
 
         namespaces = self._proxy.application.namespaces if self._proxy else []
         self.cluster.snapshot.forget()
-        declared = dependencies.declared_edges_of(self.cluster, namespaces) if namespaces else []
-        dependencies.record_edges(self.session, self.cluster, [*declared, *edges])
+        dependencies.record_edges(self.session, self.cluster, edges, namespaces)
 
     def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
         """Implements `Cluster.check`: runs bundled checks once the workloads that the test applied are ready."""

@@ -14,7 +14,8 @@ def record_problem(
 ) -> None:
     """Records one problem of a search.
 
+    ``kind`` is a key of `reports.searches.KINDS`, which gives its title and severity.
     ``subject`` is ``CALLER -> TARGET``, which an operation such as ``POST /shipments`` may follow. ``replay`` is the
     command that runs the test with the faults that show the problem.
     """
-    judge.failed(subject, seen, about=caller, code=kind, remedy=f"{remedy}; replay: `{replay}`")
+    judge.failed(subject, seen, about=caller, code=kind, remedy=remedy, replay=replay)

@@ -48,6 +48,13 @@ def add_options(group: pytest.OptionGroup) -> None:
         metavar="VERSION",
         help="check an upgrade to this minor version, such as 1.36",
     )
+    group.addoption(
+        "--k8sha-dependencies",
+        action="append",
+        default=[],
+        metavar="RUN",
+        help="the record of a fault search, or its folder, which says which calls are optional; repeatable",
+    )
     text = "ask this registry whether the running images still exist; `all` asks every registry; repeatable"
     group.addoption(
         "--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text
@@ -66,8 +73,14 @@ def read(config: pytest.Config) -> WhatIf | None:
         change=folder / option.k8sha_change if option.k8sha_change else None,
         base=folder / option.k8sha_base if option.k8sha_base else None,
         upgrade=option.k8sha_upgrade or "",
+        dependencies=tuple(folder / path for path in option.k8sha_dependencies),
     )
     selection.validate()
+    if selection.dependencies:
+        from pytest_k8sha.reports.dependencies import searched
+
+        searched.read(selection.dependencies)  # raises before a cluster is created
+
     if option.k8sha_whatif or selection != WhatIf():
         return selection
     return None

@@ -71,7 +71,7 @@ def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str
     not close the alerts that the file lacks.
     """
     gaps = [f"{r.name} on {r.cluster}: {r.reason}" for r in model.results if is_open(r)]
-    findings = list(offenders(model))
+    findings = _without_repeated_calls(list(offenders(model)))
     if len(findings) > _MOST_RESULTS:
         gaps.append(
             f"only the {_MOST_RESULTS} most severe of {len(findings)} findings are in this file"
@@ -89,6 +89,19 @@ def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str
     rules = [_rule(group.newest) for group in model.groups]
     results = [_result(offender, new) for offender in findings[:_MOST_RESULTS]]
     return sarif_log("k8sha", rules, invocation, results)
+
+
+def _without_repeated_calls(findings: list[Offender]) -> list[Offender]:
+    """Keeps one finding of each problem that several fault searches found: an open one, if there is any."""
+    others = []
+    by_problem: dict[tuple[object, ...], Offender] = {}
+    for finding in findings:
+        key = finding.cluster, finding.object, finding.call, finding.code
+        if not finding.call:
+            others.append(finding)
+        elif key not in by_problem or by_problem[key].accepted:
+            by_problem[key] = finding
+    return [*others, *by_problem.values()]
 
 
 def _problems(model: ReportModel) -> list[str]:
@@ -153,6 +166,8 @@ def _text(offender: Offender) -> str:
         text += " (on a copy)"
     if offender.remedy:
         text += f"; remedy: {offender.remedy}"
+    if offender.replay:
+        text += f"; replay: `{offender.replay}`"
     return text
 
 

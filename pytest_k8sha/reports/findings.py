@@ -19,7 +19,7 @@ from pytest_k8sha.core.finding import Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.reports import connections, copies, legacy_findings, narrowing
+from pytest_k8sha.reports import connections, copies, legacy_findings, narrowing, searches
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.owners import namespace_of
@@ -87,6 +87,8 @@ class Offender:
     symptom_of: str = field(default="", compare=False)
     suggestion: bool = field(default=False, compare=False)
     variant: str = field(default="", compare=False)
+    replay: str = field(default="", compare=False)
+    no_fix_reason: str = field(default="", compare=False)
 
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
@@ -103,6 +105,11 @@ class Offender:
         return next(
             (ref for ref in (*self.related, self.object) if ref and ref.kind in kinds), None
         )
+
+    @property
+    def call(self) -> str:
+        """For the finding of a fault search, its call, such as ``web -> db``. Otherwise empty."""
+        return self.name if searches.kind_of(self) else ""
 
     @property
     def namespaced_object(self) -> ObjectRef | None:
@@ -162,12 +169,13 @@ def _offender(finding: Finding, result: Result, *, foreign: bool) -> Offender:
     targets = tuple(stable(target, foreign=foreign) for target in finding.targets)
     ref = finding.object and _stable_ref(finding.object, foreign=foreign)
     related = tuple(_stable_ref(other, foreign=foreign) for other in finding.related)
+    kind = searches.kind_of(finding)
 
     return Offender(
         id=identify(result.name, result.cluster, name, code or cause),
         check=result.name,
         cluster=result.cluster,
-        severity=result.severity,
+        severity=kind.severity if kind else result.severity,
         subject=finding.subject,
         seen=finding.seen,
         name=name,
@@ -187,6 +195,8 @@ def _offender(finding: Finding, result: Result, *, foreign: bool) -> Offender:
         symptom_of=finding.symptom_of,
         suggestion=finding.suggestion,
         variant=finding.variant,
+        replay=finding.replay,
+        no_fix_reason=finding.no_fix_reason,
     )
 
 

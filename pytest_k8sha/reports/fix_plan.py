@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.combined_fix import by_workload
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.reports import copies, fix_text
 from pytest_k8sha.reports.screen import wrap
@@ -293,10 +294,18 @@ def decision_lines(problems: Sequence[Problem]) -> Iterator[str]:
     if problems:
         yield "# These problems need a decision, so they have no patch:"
 
-    for problem in problems:
-        cluster = f" on {problem.cluster}" if problem.cluster else ""
-        yield from comment(f"- {problem.title}{cluster} [{problem.id}]")
-        yield from (f"#{line[1:]}" for line in wrap(problem.remedy, "    ") if problem.remedy)
+    # The problems of a fault search often have the same remedy, which follows the last of them.
+    groups = grouped((p.remedy if p.call else p.id, p) for p in problems)
+    for group in groups.values():
+        for problem in group:
+            cluster = f" on {problem.cluster}" if problem.cluster else ""
+            yield from comment(f"- {problem.title}{cluster} [{problem.id}]")
+
+        first = group[0]
+        lines = wrap(first.remedy, "    ") if first.remedy else []
+        if first.no_fix_reason:
+            lines += wrap(first.no_fix_reason, "    no patch: ")
+        yield from (f"#{line[1:]}" for line in lines)
 
 
 def files(fixes: Plan) -> dict[str, str]:

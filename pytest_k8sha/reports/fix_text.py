@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.combined_fix import REPLACE
 from pytest_k8sha.core.safety.redact import MASK
+from pytest_k8sha.core.text import printable
 from pytest_k8sha.reports.problems.cause_table import cause_table
 
 if TYPE_CHECKING:
@@ -53,6 +54,11 @@ def command(change: Change, *, kubeconfig: str = "", context: str = "") -> str:
     # Not `-- NAME`: an option that the user appends, such as --dry-run=server, would then be read as another name.
     template = "{} {} {}" if change.name[:1].isalnum() else "{} {}/{}"
     return f"{line} {commands.command(template, change.action, resource, change.name)}{patch}"
+
+
+def replay_line(problem: Problem) -> str:
+    """Returns the command that replays the problem of a fault search, on one line so that it can be copied."""
+    return printable(f"replay: {problem.replay}").replace("\n", " ")
 
 
 def _json(data: object) -> str:

@@ -22,10 +22,11 @@ from pytest_k8sha.core import clock, commands, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.reports import copies, labels, prerequisites, skipped
+from pytest_k8sha.reports import copies, labels, prerequisites, searches, skipped
 from pytest_k8sha.reports.availability import section
 from pytest_k8sha.reports.dependencies import drawing
 from pytest_k8sha.reports.dependencies import text as map_text
+from pytest_k8sha.reports.dependencies.unobserved import unobserved
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.findings import foreign_clusters, of_result
 from pytest_k8sha.reports.fleet import fleet
@@ -44,7 +45,7 @@ from pytest_k8sha.reports.problem_chart import chart
 from pytest_k8sha.reports.problem_headline import problem_headline
 from pytest_k8sha.reports.problems import Problem, problems, todo_list
 from pytest_k8sha.reports.summary import by_reason
-from pytest_k8sha.reports.tables import drawn
+from pytest_k8sha.reports.tables import Drawn, Shown, drawn
 from pytest_k8sha.reports.timeline import called, interval, measured
 from pytest_k8sha.reports.todo_view import TEXT_LIMIT, todo_view
 from pytest_k8sha.reports.todo_view import cut as cut
@@ -149,7 +150,12 @@ def render(
     failures, brief = _failures(model, anchors, FAILURE_BUDGET - len(todo.data) * 2 // 5)
     checks = {group.name: group.newest for group in model.groups}
     passed = [group for group in model.groups if group.of(Verdict.PASSED)]
-    maps = {name: graph for name, graph in model.dependencies.items() if graph.edges or graph.gaps}
+    maps = {
+        name: graph
+        for name, graph in model.dependencies.items()
+        if graph.edges or graph.gaps or graph.unresolved
+    }
+    tables = drawn(model.results)
 
     template = _environment().get_template("report.html.j2")
     return template.render(
@@ -165,7 +171,8 @@ def render(
         passed=passed,
         inconclusive=model.with_verdict(Verdict.INCONCLUSIVE),
         skipped=skipped.results(model),
-        tables=drawn(model.results),
+        tables=tables,
+        searches=_search_tables(tables),
         availability=section(model.results),
         exceptions=exceptions,
         anchor_of=anchors.get,
@@ -178,6 +185,16 @@ def render(
         made=clock.wall(),
         version=__version__,
     )
+
+
+def _search_tables(tables: Iterable[Shown]) -> list[tuple[Result, Drawn]]:
+    """Returns each fault search with the table of its calls."""
+    found = []
+    for shown in tables:
+        if searches.has_table(shown.result):
+            by_name = {table.name: table for table in shown.tables}
+            found.append((shown.result, by_name[searches.TABLE]))
+    return found
 
 
 def _overview(
@@ -301,6 +318,7 @@ def _environment() -> Environment:
         rank=severity_rank,
         severities=SEVERITIES,
         together=together,
+        unobserved=unobserved,
         verdicts=list(WORST_FIRST),
     )
     return env
@@ -406,7 +424,7 @@ def _block(result: Result, budget: int) -> tuple[Block, int]:
     cost = 700
     shown_count = 0
     for finding in broken[: SUBJECTS_OPEN + SUBJECTS_FOLDED]:
-        parts = (finding.subject, finding.seen, finding.rule, finding.remedy)
+        parts = (finding.subject, finding.seen, finding.rule, finding.replay or finding.remedy)
         cost += 150 + sum(min(len(part), TEXT_LIMIT) for part in parts)
         if cost > budget and shown_count:  # the first finding is always shown
             break

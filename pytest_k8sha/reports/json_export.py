@@ -7,6 +7,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.reports import copies, fix_text
+from pytest_k8sha.reports.dependencies.unobserved import unobserved
 from pytest_k8sha.reports.fix_plan import Target
 from pytest_k8sha.reports.labels import advice, headline
 from pytest_k8sha.reports.problems import Problem, TodoItem, problems, todo_list
@@ -14,6 +15,7 @@ from pytest_k8sha.reports.summary import worst
 from pytest_k8sha.reports.whatif.rows import tables_for_output
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
     from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import (
@@ -66,12 +68,20 @@ def _recorded(model: ReportModel) -> dict[str, Any]:
     """Returns the content of the records, as opposed to what a report derives from it."""
     return {
         "results": [_result(result) for result in model.results],
-        "dependencies": {name: graph.as_dict() for name, graph in model.dependencies.items()},
+        "dependencies": {name: _map(graph) for name, graph in model.dependencies.items()},
         "teardowns": [asdict(item) for item in model.teardowns],
         "notes": model.notes,
         "runs": [_run(run) for run in model.runs],
         "records": [_record(digest) for digest in model.digests],
     }
+
+
+def _map(dependencies: DependencyMap) -> dict[str, Any]:
+    data = dependencies.as_dict()
+    edges = unobserved(dependencies)
+    if edges:
+        data["unobserved"] = [asdict(edge) for edge in edges]
+    return data
 
 
 def _comparison(model: ReportModel, earlier: ReportModel | None) -> dict[str, Any] | None:
@@ -154,6 +164,11 @@ def _fix(problem: Problem, target: Target) -> dict[str, Any] | None:
 
 
 def _problem(problem: Problem, target: Target) -> dict[str, Any]:
+    optional = {
+        "call": problem.call,
+        "replay": problem.replay,
+        "no_fix_reason": problem.no_fix_reason,
+    }
     return {
         "id": problem.id,
         "cause": problem.cause,
@@ -164,6 +179,7 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "namespace": problem.namespace,
         "team": problem.team,
         "remedy": problem.remedy,
+        **{key: text for key, text in optional.items() if text},
         "checks": problem.checks,
         "since": problem.since,
         "consequence": problem.consequence.name.lower(),

@@ -389,3 +389,12 @@ def is_known(name: str, cause: str) -> bool:
         pattern.search(f"{name}: {cause}") and not pattern.search("a: b")
         for pattern in _causes().values()
     )
+
+
+def search_fields(subject: str, remedy: str) -> tuple[str, str, str] | None:
+    """Returns the caller, the remedy and the replay command of a fault search's finding, if it is one."""
+    caller, arrow, _ = subject.partition(" -> ")
+    advice, _, command = remedy.partition("; replay: `")
+    if not arrow or not command:
+        return None
+    return caller, advice, command.removesuffix("`")

@@ -20,7 +20,7 @@ from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import KINDS, Line, Reader, RecordFile
-from pytest_k8sha.reports import copies, owners
+from pytest_k8sha.reports import copies, owners, searches
 from pytest_k8sha.reports.failed_drills import FailedDrills
 from pytest_k8sha.reports.fields import Else, Words, moment, read, reader
 from pytest_k8sha.reports.model import (
@@ -300,4 +300,5 @@ def recorded_result(data: dict[str, Any], time: str, run: str) -> Result:
     result.title = result.title or result.name
     result.on_copy |= result.check.startswith(copies.REHEARSALS)
     result.started = result.started or time
+    searches.complete(result)
     return result

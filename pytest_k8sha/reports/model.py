@@ -79,6 +79,8 @@ class Finding(RuleFinding):
     symptom_of: Words = field(default="", kw_only=True, compare=False)
     suggestion: Annotated[bool, Else(False)] = field(default=False, kw_only=True, compare=False)  # noqa: FBT003
     variant: Words = field(default="", kw_only=True, compare=False)
+    replay: Words = field(default="", kw_only=True, compare=False)
+    no_fix_reason: Words = field(default="", kw_only=True, compare=False)
     purpose: Annotated[Purpose | None, Else(None)] = field(
         default=None, kw_only=True, compare=False
     )

@@ -75,10 +75,14 @@ def _of_result(result: Result, *, foreign: bool) -> Iterator[Entry]:
         properties = {
             "resultID": each.id,
             "remedy": each.remedy,
+            "replay": each.replay,
             "team": each.team,
             "accepted": each.accepted,
         }
-        yield entry(outcome, message, each.object, each.code, **properties)
+        failure = entry(outcome, message, each.object, each.code, **properties)
+        if each.call:  # the problems of one search differ in severity
+            failure["severity"] = each.severity
+        yield failure
 
     if result.partly_kept:
         yield entry(

@@ -14,6 +14,7 @@ HEADINGS = {
     Consequence.EXPOSED: ("open to", "tenants"),
     Consequence.MAINTENANCE: ("next", "drain"),
     Consequence.LOSS: ("node", "loss"),
+    Consequence.DEPENDENCY: ("failed", "call"),
     Consequence.HYGIENE: ("", "hygiene"),
 }
 
@@ -39,7 +40,11 @@ class Chart:
 
     @property
     def columns(self) -> dict[Consequence, tuple[str, str]]:
-        return HEADINGS
+        columns = dict(HEADINGS)
+        # Only a fault search fills this column. Without one, an empty column would look like a pass.
+        if not any(row.counts[Consequence.DEPENDENCY] for row in self.rows):
+            del columns[Consequence.DEPENDENCY]
+        return columns
 
     @property
     def description(self) -> str:

@@ -29,6 +29,10 @@ from pytest_k8sha.rules.judge import Judge
 HIDDEN = "[not shown]"
 """Replaces the name of another team, or of one of its namespaces or objects."""
 
+_PATCH_HIDDEN = (
+    "one exists, but it names the workloads of other teams. `k8sha fix` prints it without --team, "
+    "from a run that had neither --team nor --namespace"
+)
 _WORD = re.compile(NAME)
 _REFERENCE = re.compile(
     # shop/web, but not a longer path or an image reference
@@ -238,7 +242,9 @@ class Scope:
         changes = finding.fix.changes if finding.fix else ()
         if any(change.name.startswith(ALLOW_POLICY) for change in changes):
             # It shows other tenants' calls, and would cut them off without.
-            finding = replace(finding, fix=None)
+            finding = replace(finding, fix=None, no_fix_reason=_PATCH_HIDDEN)
+        elif finding.no_fix_reason:
+            finding = replace(finding, no_fix_reason=self.mask(finding.no_fix_reason))
 
         if finding.related:
             related = tuple(ref for ref in finding.related if self._may_show(ref, finding))

@@ -59,7 +59,14 @@ def failing(model: ReportModel, level: str) -> list[Result]:
     minimum = 0 if level == "any" else Severity[level.upper()]
     results = [result for result in model.with_verdict(Verdict.FAILED) if not result.accepted]
     results += filter(is_open, model.with_verdict(Verdict.INCONCLUSIVE))
-    return [r for r in results if not r.severity or severity_rank(r.severity) >= minimum]
+    return [result for result in results if _reaches(result, minimum)]
+
+
+def _reaches(result: Result, minimum: int) -> bool:
+    """Whether a result counts at a severity. An ordinary test always does, even a fault search."""
+    if not result.check or not result.severity:
+        return True
+    return severity_rank(result.severity) >= minimum
 
 
 def open_problems(model: ReportModel) -> list[Problem]:

@@ -201,7 +201,7 @@ def _entry(item: TodoItem) -> Entry:
     for problem in item.problems:
         # The title of an entry states the cause, except that of an add-on, whose problems have different ones.
         label = problem.object if problem.object and not item.add_on else problem.title
-        rows.append(Row(problem, cut(label, 200)))
+        rows.append(Row(problem, cut(problem.call or label, 200)))
     return Entry(f"todo-{item.id}", item.title, rows, item)
 
 
@@ -271,18 +271,29 @@ def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> I
     item = entry.item
     if item and problem.title != item.title:
         yield Part("text", "Suggestion" if problem.suggestion else "Problem", cut(problem.title))
+    if problem.call:
+        yield Part("text", "Caller", cut(problem.object))
+        # Its end names the calls that had succeeded, so the usual limit is too short.
+        yield Part("text", "Observed", cut(problem.findings[0].seen, PATCH_LIMIT))
     if problem.dependents:
         yield Part("text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE)
     if problem.remedy and not (item and problem.remedy == item.remedy):
         yield Part("text", "Remedy", cut(problem.remedy))
 
     yield from _patch_parts(problem, target, patches)
-    yield from _finding_parts(problem)
+    if problem.call:
+        yield Part("code", "Replay", cut(problem.replay, PATCH_LIMIT))
+        yield from _test_parts(problem)
+    else:
+        yield from _finding_parts(problem)
     yield Part("text", "First seen", cut(problem.since[:10]) or "not recorded")
 
 
 def _patch_parts(problem: Problem, target: Target, patches: dict[str, str]) -> Iterator[Part]:
     """Yields the patch of a problem: its summary, its rehearsal, its warnings, its commands and its YAML."""
+    if problem.no_fix_reason:
+        yield Part("text", "No patch", cut(problem.no_fix_reason, PATCH_LIMIT))
+
     fix = problem.fix
     if not fix:
         return
@@ -313,6 +324,14 @@ def _yaml_part(change: Change, patches: dict[str, str]) -> Part:
     patch_type = "Kustomize" if change.patch_field else change.patch_type
     form = f"{patch_type} patch" if change.action == "patch" else "manifest"
     return Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
+
+
+def _test_parts(problem: Problem) -> Iterator[Part]:
+    """Yields the tests whose fault search found a problem, and the exceptions that accept it."""
+    yield Part("text", "Found by", cut(", ".join(problem.checks)))
+    for exception in dict.fromkeys(finding.accepted for finding in problem.findings):
+        if exception:
+            yield Part("text", "Accepted", cut(exception))
 
 
 def _finding_parts(problem: Problem) -> Iterator[Part]:

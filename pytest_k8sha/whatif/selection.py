@@ -36,6 +36,8 @@ class WhatIf:
     """The manifests before the change."""
     upgrade: str = ""
     """A minor version, such as ``1.36``."""
+    dependencies: tuple[Path, ...] = ()
+    """The records of fault searches, which say how each call is needed."""
 
     @property
     def checks(self) -> list[str]:
@@ -56,6 +58,7 @@ class WhatIf:
             "--k8sha-whatif",
             *(f"--k8sha-lose={selector}" for selector in self.lose),
             *(f"--k8sha-drain={selector}" for selector in self.drain),
+            *(f"--k8sha-dependencies={path}" for path in self.dependencies),
             *(f"--k8sha-{name}={value}" for name, value in values.items() if value),
         ]
 

@@ -117,6 +117,13 @@ def with_backends(lists: Snapshot, edges: Collection[Edge]) -> DependencyMap:
     return DependencyMap((), _backends(pods_by_workload(objects), objects), gaps).only(edges)
 
 
+def workloads_and_services(lists: Snapshot, namespaces: Collection[str] = ()) -> set[str]:
+    """Returns the names that the callers and targets in ``namespaces``, or in all, can have in a map."""
+    objects = _list_kinds(lists, _KINDS, namespaces, {})
+    services = {str(ObjectRef.of(obj)) for obj in objects if obj["kind"] == "Service"}
+    return services.union(pods_by_workload(objects))
+
+
 def packed(dependencies: DependencyMap) -> str:
     """Returns the map as the value of `ANNOTATION`: JSON, compressed, in base64.
 

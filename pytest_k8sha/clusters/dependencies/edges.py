@@ -45,3 +45,8 @@ class UnresolvedAddress:
     is_certain: bool
     port: int = 0
     """If the Service exists: the port of the address, which it lacks."""
+
+    @property
+    def target(self) -> str:
+        """The host, with the port if that is what the Service lacks."""
+        return f"{self.host}:{self.port}" if self.port else self.host

@@ -162,6 +162,23 @@ class DependencyMap:
                     return list(names)
         return list(names)
 
+    def blocked_by(self, node: str, also_down: Collection[str] = ()) -> list[str]:
+        """Returns the workloads that survive an outage of this one and its dependents, unless their calls hang."""
+        if not self._blocking:
+            return []
+
+        down = {node, *self.dependents(node, also_down)}
+        targets = set(down)
+        for workload in down:
+            targets.update(self._lost_services(workload, down, also_down))
+
+        callers = {edge.caller for edge in self._blocking if edge.target in targets}
+        return sorted(callers.difference(down, also_down))
+
+    @cached_property
+    def _blocking(self) -> list[Edge]:
+        return [edge for edge in self.edges if edge.need == "blocking"]
+
     def _lost_services(
         self, workload: str, down: Collection[str], also_down: Collection[str]
     ) -> list[str]:

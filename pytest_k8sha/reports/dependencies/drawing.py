@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import chain, pairwise
 from statistics import fmean
@@ -57,6 +57,11 @@ def drawings(dependencies: DependencyMap, budget: int) -> Iterator[Drawing]:
                 _lay_out(drawing)
             yield drawing
         budget -= len(members)
+
+
+def count_calls(maps: Iterable[DependencyMap]) -> int:
+    """Returns the number of calls. One that is both declared and observed has two edges, and counts once."""
+    return sum(len(_calls(dependencies)) for dependencies in maps)
 
 
 def _calls(dependencies: DependencyMap) -> dict[Call, list[Edge]]:

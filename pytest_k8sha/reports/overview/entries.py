@@ -73,6 +73,9 @@ class Entries:
         if item.cause in EXPLAINED_BY and title.endswith(finding.cause):
             evidence = []  # the title quotes it already
         fix = self._fix(item)
+        if finding.call:
+            evidence = wrap(finding.seen, _INDENT)
+            fix += self._replay(item)
 
         versions = [(ENTRY, [*start, *fix]), (EXTRA, [*start, *evidence, *fix])]
         if number == 1:
@@ -80,6 +83,14 @@ class Entries:
             short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]
             versions.insert(0, (ESSENTIAL, short))
         return Part(versions, previous)
+
+    def _replay(self, item: TodoItem) -> list[str]:
+        """Returns the command that replays the only problem of an entry, or the one that lists those of all."""
+        if len(item.problems) == 1:
+            return [_INDENT + fix_text.replay_line(item.problems[0])]
+
+        explain = commands.command("k8sha explain {}", reference(item)) + self.arguments
+        return wrap(f"to replay each: `{explain}`", _INDENT)
 
     def _fix(self, item: TodoItem) -> list[str]:
         """Returns the commands for the first problem of an entry if they are short, and otherwise its remedy."""
@@ -132,7 +143,8 @@ class Entries:
         if item.remedy:
             text = f"fix: {item.remedy}"
         elif own_remedy:
-            text = f"fix for {first.object}: {own_remedy}" if first.object else f"fix: {own_remedy}"
+            subject = first.call or first.object
+            text = f"fix for {subject}: {own_remedy}" if subject else f"fix: {own_remedy}"
         else:
             text = f"fix: no remedy is known; `{explain}` shows what was observed"
 

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.reports import copies, gaps, missing_rights, summary
+from pytest_k8sha.reports.dependencies import unobserved
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
-from pytest_k8sha.reports.screen import Part, cut, first_sentences
+from pytest_k8sha.reports.screen import Part, cut, first_sentences, wrap
 from pytest_k8sha.reports.threshold import is_open
 from pytest_k8sha.reports.whatif import answer
 
@@ -72,6 +73,10 @@ class Notices:
         incomplete = [f"{name}: {m.gap_text}" for name, m in model.dependencies.items() if m.gaps]
         if incomplete:
             yield status(f"incomplete dependency map of {listed(incomplete, 2)}", 3)
+
+        for dependencies in model.dependencies.values():
+            for notice in unobserved.notices(dependencies):
+                yield Part([(EXPLANATION, wrap(notice, limit=4))])
 
         reasons = gaps.unreliable(model)
         if reasons:

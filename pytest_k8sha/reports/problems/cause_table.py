@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, get_type_
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.core.registry import System, has_third_party_systems, systems
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import legacy_findings, searches
 from pytest_k8sha.reports.fields import INVALID, one_of, reader
 from pytest_k8sha.reports.problems.model import Consequence
 from pytest_k8sha.rules.catalogue import Cause as Declared
@@ -100,7 +100,14 @@ FAILED_DRILL = Cause(
     remedy="Correct what the drill's report names as the cause, and run the drill again.",
     cluster_wide=True,
 )
-_WITHOUT_CHECK = {cause.name: cause for cause in (FAILED_TEST, FAILED_DRILL)}
+SEARCH_CAUSES = {
+    code: Cause(kind.cause, Consequence.DEPENDENCY, kind.title, never_minor=True)
+    for code, kind in searches.KINDS.items()
+}
+"""The causes of the problems of a fault search, by cause code."""
+_WITHOUT_CHECK = {
+    cause.name: cause for cause in (FAILED_TEST, FAILED_DRILL, *SEARCH_CAUSES.values())
+}
 
 
 @dataclass

@@ -15,6 +15,7 @@ from pytest_k8sha.reports.problems.cause_table import (
     FAILED_DRILL,
     FAILED_TEST,
     FALLBACK_PREFIX,
+    SEARCH_CAUSES,
     Cause,
     CauseTable,
     cause_table,
@@ -90,6 +91,10 @@ def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, Member]]:
         table = _table_for(result)
         fallback = None
         for finding in of_result(result, foreign=result.cluster in foreign):
+            if finding.call:
+                yield SEARCH_CAUSES[finding.code], Member(0, finding, result)
+                continue
+
             if not result.check:
                 yield FAILED_TEST, Member(0, finding, result)
                 continue
@@ -106,7 +111,7 @@ def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, Member]]:
 def _object(cause: Cause, member: Member) -> ObjectRef | None:
     """Returns the object of a finding's problem. None if that is a binding, and the finding names none."""
     _, finding, result = member
-    if not result.check:
+    if not result.check and not finding.call:
         return ObjectRef.for_name(result.nodeid, "Test")
     if not finding.name and not finding.cluster:
         return ObjectRef.for_name(result.check)

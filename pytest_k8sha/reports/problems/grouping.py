@@ -3,7 +3,7 @@
 A Deployment with one replica can fail several checks, and is one problem. It takes four steps to get there:
 
 1. `classification` gives each failed finding an object and a cause.
-2. Findings with the same cluster, object and cause form a group.
+2. Findings with the same cluster, object and cause form a group. Those of a fault search also have the same call.
 3. A group absorbs those groups of its object that are its symptoms. What the cluster reports itself joins the
    group that explains it (`joining`). Each group that remains becomes a problem.
 4. `evidence` tells suggestions from problems, `rating` decides how urgent each is, and `ranking` orders them.
@@ -18,7 +18,7 @@ from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import legacy_findings, searches
 from pytest_k8sha.reports.findings import Offender, identify
 from pytest_k8sha.reports.model import ReportModel, severity_rank
 from pytest_k8sha.reports.owners import namespace_of_ref
@@ -59,7 +59,7 @@ class _Group:
 
 
 _ByObject = dict[tuple[str, str], dict[str, _Group]]
-"""The groups by cluster and object, and then by the name of their cause."""
+"""The groups by cluster and object, and then by `_key`."""
 
 
 @garbage_collection.paused()
@@ -82,17 +82,23 @@ def problems(model: ReportModel) -> list[Problem]:
 
 
 def _group(model: ReportModel) -> _ByObject:
-    """Returns the groups of each object, by the name of their cause."""
+    """Returns the groups of each object."""
     by_object: _ByObject = {}
     for ref, cause, member in classify(model):
         # By text, which ignores the API version.
         groups = by_object.setdefault((member.finding.cluster, str(ref)), {})
-        if cause.name not in groups:
-            groups[cause.name] = _Group(ref, cause)
-        groups[cause.name].members.append(member)
+        key = _key(cause, member.finding)
+        if key not in groups:
+            groups[key] = _Group(ref, cause)
+        groups[key].members.append(member)
 
     # The first problem of a result counts its omitted findings, so the order must not depend on that of the results.
     return {key: dict(sorted(by_object[key].items())) for key in sorted(by_object)}
+
+
+def _key(cause: Cause, finding: Offender) -> str:
+    """Returns what tells the problems of one object apart. Each call of a workload needs its own fix."""
+    return f"{cause.name} {finding.call}" if finding.call else cause.name
 
 
 def _count_omitted(model: ReportModel) -> dict[int, int]:
@@ -180,7 +186,8 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     omitted_count = sum(omitted.pop(id(member.result), 0) for member in members)
 
     variant, consequence = _variant(groups, findings, is_complete=not omitted_count)
-    text = title(cause.title_with.get(variant, cause.title), [root.ref])
+    subject = ObjectRef.for_name(lead.call) if lead.call else root.ref
+    text = title(cause.title_with.get(variant, cause.title), [subject])
     if cause.name.startswith(FALLBACK_PREFIX):
         text += _observation(lead.seen, SEEN_IN_TITLE)
 
@@ -196,8 +203,9 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     teams = (finding.team for finding in findings if finding.team)
     fixes = (member.finding.fix for member in root.members if member.finding.fix)
     general_remedy = cause.remedy or result.remedy or lead.remedy
+    kind = searches.kind_of(lead)
     return Problem(
-        id=identify("", lead.cluster, str(root.ref), cause.name)[:8],
+        id=identify("", lead.cluster, str(root.ref), _key(cause, lead))[:8],
         cause=cause.name,
         title=text + omission(omitted_count),
         consequence=consequence,
@@ -209,11 +217,13 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         remedy=remedy or general_remedy,
         fix=combine(fixes),
         findings=findings,
-        why=result.why,
+        why=kind.why if kind else result.why,
         general_remedy=general_remedy,
         omitted=omitted_count,
         ref=root.ref,
         variant=variant,
+        call=lead.call,
+        replay=lead.replay,
     )
 
 

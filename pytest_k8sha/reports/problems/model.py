@@ -21,7 +21,8 @@ class Consequence(IntEnum):
     EXPOSED = 2
     MAINTENANCE = 3
     LOSS = 4
-    HYGIENE = 5
+    DEPENDENCY = 5
+    HYGIENE = 6
 
     @property
     def label(self) -> str:
@@ -33,6 +34,7 @@ _LABELS = {
     Consequence.EXPOSED: "open to other tenants",
     Consequence.MAINTENANCE: "fails at the next drain, update or restart",
     Consequence.LOSS: "fails when a node, a zone or data is lost",
+    Consequence.DEPENDENCY: "fails when a dependency fails",
     Consequence.HYGIENE: "hygiene",
 }
 _USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
@@ -43,7 +45,7 @@ class Problem:
     """One object of one cluster with one cause, and the findings that follow from it."""
 
     id: str
-    """Eight hexadecimal digits that identify the problem across runs: a hash of cluster, object and cause."""
+    """Eight hexadecimal digits that identify the problem across runs: a hash of cluster, object, cause and call."""
     cause: str
     """The name of the cause, such as ``single-replica``. It never changes."""
     title: str
@@ -82,6 +84,10 @@ class Problem:
     """If it is an outage: the workloads and routes that depend on its object."""
     suggestion: bool = False
     """Whether it is only a good practice: the run has no evidence of a consequence on this cluster."""
+    call: str = ""
+    """For a problem of a fault search, the call, such as ``web -> db``. ``object`` is then the caller."""
+    replay: str = ""
+    """For a problem of a fault search, the command that shows it again."""
 
     @property
     def entry(self) -> tuple[str, ...]:
@@ -97,6 +103,13 @@ class Problem:
     @property
     def checks(self) -> list[str]:
         return list(dict.fromkeys(finding.check for finding in self.findings))
+
+    @property
+    def no_fix_reason(self) -> str:
+        """Why it has no patch. Empty if it has one, or if its checks give no reason."""
+        if self.fix:
+            return ""
+        return next((f.no_fix_reason for f in self.findings if f.no_fix_reason), "")
 
     @property
     def is_running_out(self) -> bool:

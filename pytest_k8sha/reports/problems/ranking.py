@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.model import Purpose
+from pytest_k8sha.core.model import ObjectRef, Purpose
 from pytest_k8sha.reports.copies import REHEARSALS
 from pytest_k8sha.reports.dependencies.text import depend_on
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import severity_rank
-from pytest_k8sha.reports.problems.cause_table import Cause, cause_named
+from pytest_k8sha.reports.problems.cause_table import SEARCH_CAUSES, Cause, cause_named
 from pytest_k8sha.reports.problems.entry_ids import entry_ids, entry_key
 from pytest_k8sha.reports.problems.model import Consequence, Problem, TodoItem
 from pytest_k8sha.reports.problems.titles import omission, title
@@ -92,10 +92,14 @@ def _shared_title(group: Sequence[Problem], cause: Cause | None) -> str:
     """Returns the title for several problems: it names the first objects, and counts the others."""
     first = group[0]
     template = cause.title_with.get(first.variant, cause.title) if cause else ""
-    if not template:
+    # A user's own check may declare a cause with the same name as one of a fault search.
+    if not template or (cause in SEARCH_CAUSES.values() and not first.call):
         template = f"{{object}} {{fails|fail}} {first.checks[0]}"
 
     objects = {problem.object: problem.ref or problem.object for problem in group}
+    if first.call:
+        calls = [problem.call or problem.object for problem in group]
+        objects = {call: ObjectRef.for_name(call) for call in calls}
     text = title(template, list(objects.values()))
 
     # If the object is the cluster, the title names it already.

@@ -13,7 +13,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.copies import REHEARSALS
-from pytest_k8sha.reports.dependencies.text import depend_on
+from pytest_k8sha.reports.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.reports.whatif import rows
@@ -123,11 +123,18 @@ def _outages(results: Sequence[Result], dependencies: DependencyMap) -> list[str
             if row.workload in accepted:
                 continue
             dependents = dependencies.dependents(row.workload, workloads)
-            if not dependents:
+            blocked = dependencies.blocked_by(row.workload, workloads)
+            if not dependents and not blocked:
                 continue
 
             state = "is down" if row.verdict is Verdict.FAILED else "may be down"
-            text = f"{_opening(action, scenario)}{row.workload} {state}; {depend_on(dependents)}"
+            clauses = [f"{_opening(action, scenario)}{row.workload} {state}"]
+            if dependents:
+                clauses.append(depend_on(dependents))
+            if blocked:
+                clauses.append(block_on_hang(blocked))
+
+            text = "; ".join(clauses)
             sentence = sentences.setdefault(text, Sentence(row.verdict, text))
             dependent_counts.setdefault(text, len(dependents))
             if action == "lose":

@@ -16,7 +16,7 @@ from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy import pod_variants
-from pytest_k8sha.rules.tenancy.fixes.network import isolate
+from pytest_k8sha.rules.tenancy.fixes.network import isolate, no_fix_reason
 from pytest_k8sha.rules.tenancy.fixes.quotas import add_counts, decision
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.guests.pods import populate
@@ -61,6 +61,7 @@ PARTS = {
 }
 """The objects that a namespace must contain, by the promise that needs them."""
 
+_OPEN_INGRESS = frozenset({"missing:NetworkPolicy", "no-default-deny:Ingress"})
 DEFAULT_DENY = {
     direction: f"default-deny policy for {direction.lower()}" for direction in DIRECTIONS
 }
@@ -80,6 +81,7 @@ class Part:
     remedy: str = ""
     code: str = ""
     suggestion: bool = False
+    no_fix_reason: str = ""
 
     def report(self, judge: Judge, subject: str, namespace: str, fix: Fix | None = None) -> None:
         """Adds the finding for this requirement."""
@@ -99,6 +101,7 @@ class Part:
                 code=self.code,
                 fix=fix,
                 suggestion=self.suggestion,
+                no_fix_reason=self.no_fix_reason,
             )
 
 
@@ -235,6 +238,9 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                 rated = _with_consequence(cluster, tenants, tenant, namespace, part)
                 if part.code in {"missing:ResourceQuota", "missing:LimitRange"}:
                     rated = replace(rated, remedy=decision(cluster, namespace) or rated.remedy)
+                if part.ok is False and part.code in _OPEN_INGRESS and not fix:
+                    reason = no_fix_reason(cluster, tenants, tenant, namespace)
+                    rated = replace(rated, no_fix_reason=reason)
                 rated.report(judge, f"{namespace}: {part.name}", namespace, fix)
 
 
@@ -245,7 +251,7 @@ def _with_consequence(
     if part.code == "no-default-deny:Egress":
         return replace(part, suggestion=True)
 
-    is_ingress = part.code in {"no-default-deny:Ingress", "missing:NetworkPolicy"}
+    is_ingress = part.code in _OPEN_INGRESS
     # A tenant that the run created has no pods yet, and stands for those that will.
     if part.ok is not False or not is_ingress or tenant.owned:
         return part
@@ -282,7 +288,7 @@ def _fix_for_part(
 
     Default limits, members and the allowed egress are decisions, and have no fix.
     """
-    if code in {"missing:NetworkPolicy", "no-default-deny:Ingress"}:
+    if code in _OPEN_INGRESS:
         isolation = isolate(cluster, tenants, tenant)
         if isolation and namespace in isolation.policies:
             return isolation.fix

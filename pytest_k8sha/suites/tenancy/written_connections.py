@@ -14,7 +14,7 @@ from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.lint import tenancy_rules
-from pytest_k8sha.rules.tenancy.fixes.network import Isolation, isolate
+from pytest_k8sha.rules.tenancy.fixes.network import Isolation, isolate, no_fix_reason
 from pytest_k8sha.rules.tenancy.network import tenant_connections
 from pytest_k8sha.rules.tenancy.network.harmless_openings import HarmlessOpenings
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import is_for_everybody
@@ -202,7 +202,11 @@ def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     created = {name for tenant in tenants if tenant.owned for name in tenant.namespaces}
     harmless = HarmlessOpenings(cluster, connections, created)
     judge_connections(
-        judge, connections, lambda name: isolate(cluster, tenants, by_name[name]), harmless.reason
+        judge,
+        connections,
+        lambda name: isolate(cluster, tenants, by_name[name]),
+        harmless.reason,
+        lambda name, namespace: no_fix_reason(cluster, tenants, by_name[name], namespace),
     )
 
 
@@ -211,16 +215,18 @@ def judge_connections(
     connections: TenantConnections,
     isolation: Callable[[str], Isolation | None] = lambda _: None,
     harmless: Harmless = lambda _opening, _by_source: "",
+    why_no_fix: Callable[[str, str], str] = lambda _tenant, _namespace: "",
 ) -> None:
     """Reports the connections to each tenant, what was not evaluated, and the tables.
 
     ``isolation`` returns the fix for a tenant, by its name. ``harmless`` returns why an opening is only a suggestion.
+    ``why_no_fix`` returns why the fix for a tenant leaves out one of its namespaces.
     """
     unused = {str(policy): reason for policy, reason in connections.unused()}
     openings = {target.name: connections.openings(target) for target in connections.tenants}
     for target in connections.tenants:
         sources = _sort_sources(connections, target, openings[target.name], harmless)
-        _judge_target(judge, connections, target, sources, unused, isolation)
+        _judge_target(judge, connections, target, sources, unused, isolation, why_no_fix)
 
     judge.add(
         connections.rules.skipped(
@@ -322,6 +328,7 @@ def _judge_target(
     sources: _Sources,
     unused: dict[str, str],
     isolation: Callable[[str], Isolation | None],
+    why_no_fix: Callable[[str, str], str],
 ) -> None:
     """Reports which tenants reach the target."""
     judge = about(judge, ObjectRef.for_name(target.name, "Tenant"))
@@ -369,6 +376,7 @@ def _judge_target(
             code=code,
             namespace=spaces[0],
             fix=fix,
+            no_fix_reason="" if fix else why_no_fix(target.name, first),
             targets=tuple(sorted(targets)),
             related=namespace_refs + _tenant_refs(names),
         )

@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.model import LABEL_RUN, Impact
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.reports.dependencies.text import block_on_hang
 from pytest_k8sha.rules.workloads.model import ZONE
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.whatif_source import PROD, Source
@@ -45,7 +46,7 @@ def objects(zone: str) -> list[dict[str, Any]]:
         *(database, service("payments/postgresql", 5432)),
         deployment("payments/api", {"DATABASE_URL": f"postgres://app:{PASSWORD}@postgresql/app", "BANK_URL": "https://bank.invalid"}),
         service("payments/api", 80, 9090),
-        *(deployment("shop/web", mounts="nginx"), service("shop/web", 80)),
+        *(deployment("shop/web", {"ADS_ADDR": "nosuch:80"}, mounts="nginx"), service("shop/web", 80)),
         config_map("shop/nginx", {"nginx.conf": "location /pay {\n  proxy_pass http://api.payments;\n}\n"}),
     ]  # fmt: skip
 
@@ -118,6 +119,57 @@ def test_the_default_deny_patch_keeps_the_known_call_and_the_route(
     assert not any(
         text in of_team + source.read("team/index.html") for text in ("allow-calls", "shop.invalid")
     )
+
+
+@pytest.mark.usefixtures("checked")
+def test_a_namespace_filter_keeps_a_patch_and_a_team_filter_says_that_it_hides_it(
+    source: Source,
+) -> None:
+    def fix(option: str) -> Any:
+        done = source.run("fix", "no-default-deny", "--record=check", option, "--json", code=0)
+        return json.loads(done.stdout)
+
+    for namespace in ("shop", "payments"):
+        plan = fix(f"--namespace={namespace}")
+        assert plan["fixes"]
+        assert not plan["decisions"]
+
+    [hidden] = fix("--team=payments")["decisions"]
+    assert "--team" in hidden["no_fix_reason"]
+
+
+def run_test(source: Source, text: str, *options: str) -> None:
+    """Runs a user's test file on the source."""
+    home = source.home
+    (home.work / "test_pay.py").write_text(text)
+    command = [sys.executable, "-m", "pytest", "test_pay.py", "--k8sha-cluster=prod=context:source"]
+    environment = {**home.env, "KUBECONFIG": source.cluster.state.kubeconfig}
+    processes.run([*command, *options], timeout=300, env=environment, cwd=home.work)
+
+
+SEARCH = """
+from pytest_k8sha.clusters.dependencies.edges import Edge
+from pytest_k8sha.plugin import dependencies, session
+
+def test_pay(cluster, request):
+    tested = "k8sha-test-0123456789"
+    edge = Edge(f"Deployment {tested}/api", f"Service {tested}/postgresql", 5432, "observed", "test_pay", "blocking")
+    dependencies.record_edges(session.of(request.config), cluster, [edge], ["shop"])
+"""
+
+
+def test_a_rehearsal_uses_the_record_of_a_search_from_another_namespace(source: Source) -> None:
+    run_test(source, SEARCH, "--k8sha-out=search")
+    report = json.loads(source.run("report", "search", "--json", code=0).stdout)
+    [recorded] = report["dependencies"].values()
+    assert [address["host"] for address in recorded["unresolved"]] == ["nosuch"]
+
+    done = source.run("whatif", PROD, f"--lose=zone={source.zone}", "--dependencies=search", code=1)
+
+    print(done.stdout)  # noqa: T201
+    output = " ".join(done.stdout.split())
+    assert block_on_hang(["Deployment payments/api"]) in output
+    assert DEPENDENTS not in output
 
 
 def test_a_snapshot_keeps_the_edges_for_a_rehearsal(source: Source) -> None:
@@ -212,21 +264,8 @@ def test_pay(cluster, request):
 
 @pytest.mark.parametrize("workers", [0, 1])
 def test_a_test_adds_observed_edges_to_the_record(source: Source, workers: int) -> None:
-    home = source.home
-    (home.work / "test_pay.py").write_text(TEST)
-    command = [
-        sys.executable,
-        "-m",
-        "pytest",
-        "test_pay.py",
-        f"-n{workers}",
-        "--k8sha-cluster=prod=context:source",
-    ]
-    environment = {**home.env, "KUBECONFIG": source.cluster.state.kubeconfig}
-    processes.run(
-        [*command, f"--k8sha-record={workers}.jsonl"], timeout=300, env=environment, cwd=home.work
-    )
-    dependencies = reports.load([home.work / f"{workers}.jsonl"]).dependencies["prod"]
+    run_test(source, TEST, f"-n{workers}", f"--k8sha-record={workers}.jsonl")
+    dependencies = reports.load([source.home.work / f"{workers}.jsonl"]).dependencies["prod"]
     assert [(edge.target, edge.port, edge.need) for edge in dependencies.edges] == [
         ("Service payments/api", 80, "optional")
     ]

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.clusters.dependencies.edges import Edge
+from pytest_k8sha.clusters.dependencies.edges import BLOCKING_LABEL, Edge, UnresolvedAddress
 from pytest_k8sha.clusters.dependencies.graph import MAX_DEPENDENTS, DependencyMap
 from pytest_k8sha.core.safety.hash_chain import Line
 from pytest_k8sha.reports import as_json
+from pytest_k8sha.reports.dependencies import searched
 from pytest_k8sha.reports.dependencies.drawing import HEIGHT, WIDTH, drawings
-from pytest_k8sha.reports.dependencies.text import as_dot, depend_on
+from pytest_k8sha.reports.dependencies.text import as_dot, block_on_hang, depend_on
 from pytest_k8sha.reports.evidence.withholding import Pseudonyms
 from pytest_k8sha.reports.html import render
 from pytest_k8sha.reports.merge import merge
@@ -33,6 +34,8 @@ DB, API, WEB, IDLE = (
     "Deployment shop/web",
     "StatefulSet aaa/idle",
 )
+FIRST_TEST = "k8sha-test-0123456789"
+SECOND_TEST = "k8sha-test-abcdef0123"
 BACKENDS = {"Service pay/db": [DB], "Service pay/api": [API], "Service shop/web": [WEB]}
 EDGES = (
     Edge(API, "Service pay/db", 5432, "environment", "DB_URL"),
@@ -83,7 +86,7 @@ def test_of_two_equal_problems_the_one_with_dependents_comes_first() -> None:
 
 
 @pytest.mark.parametrize(
-    ("need", "count"), [("", 3), ("required", 3), ("optional", 1), ("fallback", 1)]
+    ("need", "count"), [("", 3), ("required", 3), ("optional", 1), ("fallback", 1), ("blocking", 1)]
 )
 def test_a_call_that_a_search_found_dispensable_is_not_followed(need: str, count: int) -> None:
     assert (
@@ -179,5 +182,66 @@ def test_a_large_map_is_drawn_by_namespace_and_counts_what_has_no_room() -> None
     ]
     page = render(merge([record(line(*edges))]))
     assert '<details class="dep-group" open><summary>Calls from n0 ' in page
-    assert "no room for 3,500 further connections" in page
+    assert "no room for 3,500 further calls" in page
     assert len(page) < 2_000_000
+
+
+def test_a_blocking_call_is_no_outage_but_the_rehearsal_names_its_caller() -> None:
+    model = merge([record(line(*EDGES), observed("blocking"))])
+    dependencies = model.dependencies["east"]
+
+    assert dependencies.dependents(API) == []
+    assert dependencies.blocked_by(API) == dependencies.blocked_by(DB) == [WEB]
+    assert dependencies.blocked_by(DB, {WEB}) == []
+    assert block_on_hang([WEB]) in answers(model)[0].outages[0]
+
+
+@pytest.mark.parametrize(("other", "shown"), [("optional", "blocking"), ("required", "required")])
+def test_the_map_shows_the_strongest_need_that_any_test_found(other: Any, shown: str) -> None:
+    second = line(Edge(WEB, "Service pay/api", 80, "observed", "test_other", other), whole=False)
+    model = merge([record(line(*EDGES), observed("blocking"), second)])
+
+    assert f'class="call observed {shown}" marker-end' in render(model)
+    assert BLOCKING_LABEL in as_dot(model.dependencies)
+    assert bool(model.dependencies["east"].blocked_by(API)) is (shown == "blocking")
+
+
+def test_a_call_that_is_declared_and_observed_counts_once() -> None:
+    page = render(merge([record(line(*EDGES), observed("required"))]))
+    assert re.findall(r'<span class="n">(\d+) calls', page) == ["4", "4"]
+
+
+def call_in(namespace: str, target: str, source: Any = "observed", need: Any = "") -> Edge:
+    return Edge(
+        f"Deployment {namespace}/web", f"Service {namespace}/{target}", 80, source, "", need
+    )
+
+
+def test_a_declared_call_is_listed_only_if_no_test_of_its_application_observed_it() -> None:
+    edges = [*EDGES, call_in(FIRST_TEST, "cart"), call_in(SECOND_TEST, "api")]
+    for namespace in (FIRST_TEST, SECOND_TEST):
+        edges += [call_in(namespace, target, "environment") for target in ("cart", "api", "ads")]
+    model = merge([record(line(*edges))])
+
+    [edge] = as_json(model)["dependencies"]["east"]["unobserved"]
+    assert edge["target"].endswith("/ads")
+    assert "web -> ads" in "\n".join(Overview(model).lines(200))
+
+
+def test_an_address_without_a_service_is_in_each_form_of_the_map() -> None:
+    address = UnresolvedAddress(WEB, "nosuch", "environment", "DB_ADDR", is_certain=False)
+    model = merge([record(observed("") | {"unresolved": [vars(address)]})])
+
+    terminal = "\n".join(Overview(model).lines(200))
+    for output in (render(model), as_dot(model.dependencies), str(as_json(model)), terminal):
+        assert "nosuch" in output
+
+
+def test_a_search_applies_where_its_caller_and_its_service_exist() -> None:
+    objects = {WEB, "Service shop/mail", "Deployment blog/web", "Service pay/mail"}
+    edges = [
+        call_in(FIRST_TEST, "mail", need="blocking"),
+        call_in(SECOND_TEST, "mail", need="optional"),
+        call_in("staging", "mail", need="required"),
+    ]
+    assert searched.matching(edges, [], objects) == [call_in("shop", "mail", need="blocking")]

@@ -7,7 +7,7 @@ selects all pods. Calls from other tenants that the dependency map knows get pol
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.fix import Change, Fix
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.tenancy.fixes import known_calls, pod_specs
 from pytest_k8sha.rules.tenancy.messages import listed
 from pytest_k8sha.rules.tenancy.network import policy, published_ports
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 NAME = "deny-other-tenants"
+_NAMED_CALLS = 20
+"""The maximum number of known calls that the reason for a missing fix names."""
 
 
 @dataclass(frozen=True)
@@ -53,24 +56,74 @@ class _Call(NamedTuple):
     rule: dict[str, Any]
 
     def __str__(self) -> str:
-        _, _, caller = self.edge.caller.partition(" ")
-        _, _, target = self.edge.target.partition(" ")
-        return f"{caller} → {target}"
+        return _describe(self.edge)
+
+
+class _NeedsDecision(K8shaError):
+    """The effect of a fix is not certain. The message says why."""
+
+
+class _Attempt(NamedTuple):
+    """The fix for a tenant, if there is one, and why it leaves out each other namespace."""
+
+    isolation: Isolation | None
+    reasons: dict[str, str]
 
 
 def isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isolation | None:
     """Returns the fix that isolates a tenant; None if none of its namespaces can be closed without a decision."""
-    if "object" in tenant.promises and tenant.model:  # the Tenant object specifies the isolation
-        return None
+    return _attempt(cluster, tenants, tenant).isolation
+
+
+def no_fix_reason(
+    cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str
+) -> str:
+    """Returns why `isolate` leaves a namespace open, and the calls that a policy must allow. Empty if it does not."""
+    reason = _attempt(cluster, tenants, tenant).reasons.get(namespace)
+    if not reason:
+        return ""
+
     try:
-        return cluster.snapshot.derived(
-            ("isolation", tenant.name), lambda: _isolate(cluster, tenants, tenant)
-        )
+        calls = cluster.snapshot.derived("calls by namespace", lambda: _calls_by_namespace(cluster))
     except K8shaError:
-        return None
+        return reason
+
+    if namespace not in calls:
+        return reason
+    return f"{reason}. Your policy must allow at least these declared calls: {listed(calls[namespace], _NAMED_CALLS)}"
 
 
-def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Isolation | None:
+def _calls_by_namespace(cluster: Cluster) -> dict[str, list[str]]:
+    """Returns the declared calls of workloads, by the namespace of their target."""
+    edges = [edge for edge in declared_map(cluster.snapshot).edges if edge.source != "route"]
+    return grouped((parts_of(edge.target)[1], _describe(edge)) for edge in edges)
+
+
+def _describe(edge: Edge) -> str:
+    _, _, caller = edge.caller.partition(" ")
+    _, _, target = edge.target.partition(" ")
+    return f"{caller} → {target}"
+
+
+def _attempt(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> _Attempt:
+    if "object" in tenant.promises and tenant.model:  # the Tenant object specifies the isolation
+        return _Attempt(None, {})
+
+    def attempt() -> _Attempt:
+        try:
+            return _isolate(cluster, tenants, tenant)
+        except _NeedsDecision as error:
+            return _Attempt(None, dict.fromkeys(tenant.namespaces, str(error)))
+
+    try:
+        return cluster.snapshot.derived(("isolation", tenant.name), attempt)
+    except K8shaError:
+        reason = "the objects that show its clients could not be read; `k8sha rbac` prints the permissions"
+        return _Attempt(None, dict.fromkeys(tenant.namespaces, reason))
+
+
+def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> _Attempt:
+    """Closes each namespace that it can. Raises `_NeedsDecision` for a reason that concerns the whole tenant."""
     foreign: set[str] = set()
     for other in tenants:
         if other is not tenant:
@@ -78,39 +131,47 @@ def _isolate(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant) -> Iso
 
     namespaces = cluster.snapshot.current("v1", "Namespace")
     labels = {name_of(namespace): labels_of(namespace) for namespace in namespaces}
-    # The fix would shut out a declared visitor that belongs to another tenant.
     for visitor in tenant.expects.visitors:
         if any(visitor.namespace.items() <= labels.get(name, {}).items() for name in foreign):
-            return None
+            raise _NeedsDecision(
+                "it would shut out a declared visitor that belongs to another tenant"
+            )
 
     admitted = sorted(labels.keys() - foreign)
     allowed = {"key": policy.NAME_LABEL, "operator": "In", "values": admitted}
     closed: dict[str, _Closing] = {}
+    reasons = {}
     for name in tenant.namespaces:
-        closing = _close(cluster, name, allowed, foreign)
+        try:
+            closing = _close(cluster, name, allowed, foreign)
+        except _NeedsDecision as error:
+            reasons[name] = str(error)
+            continue
         if closing:
             closed[name] = closing
 
     if not closed:
-        return None
+        return _Attempt(None, reasons)
 
     dependencies = declared_map(cluster.snapshot)
     calls = _calls_to_keep(cluster, dependencies.edges, closed, foreign)
-    if calls is None:
-        return None
 
     needed = [changes.create(manifest) for manifest in _allow_policies(calls, closed)]
     for closing in closed.values():
         needed += closing.changes
 
     fix = Fix(_summary(tenant, closed, calls, dependencies.gap_text), tuple(needed))
-    return Isolation(fix, {name: closing.policies for name, closing in closed.items()})
+    policies = {name: closing.policies for name, closing in closed.items()}
+    return _Attempt(Isolation(fix, policies), reasons)
 
 
 def _calls_to_keep(
     cluster: Cluster, edges: Iterable[Edge], closed: Collection[str], foreign: Collection[str]
-) -> list[_Call] | None:
-    """Returns the known calls from other tenants into the closed namespaces; None if one cannot be allowed exactly."""
+) -> list[_Call]:
+    """Returns the known calls from other tenants into the closed namespaces.
+
+    Raises `_NeedsDecision` if one cannot be allowed exactly.
+    """
     crossing = []
     for edge in edges:
         _, target_namespace, _ = parts_of(edge.target)
@@ -121,14 +182,18 @@ def _calls_to_keep(
         if caller_namespace in foreign:
             crossing.append(edge)
 
-    if any(edge.source == "route" for edge in crossing):  # its controller is unknown
-        return None
-
-    by_edge = {edge: known_calls.allow_rules(cluster, edge) for edge in crossing}
     calls = []
-    for edge, rules in by_edge.items():
+    for edge in crossing:
+        if edge.source == "route":
+            raise _NeedsDecision(
+                f"{edge.caller} of another tenant leads to {edge.target}, from unknown pods"
+            )
+
+        rules = known_calls.allow_rules(cluster, edge)
         if rules is None:
-            return None
+            raise _NeedsDecision(
+                f"the port or the caller's labels are unknown for the call {_describe(edge)}"
+            )
         calls += [_Call(edge, pods, rule) for pods, rule in rules]
     return calls
 
@@ -172,15 +237,26 @@ def _close(
     cluster: Cluster, namespace: str, allowed: dict[str, Any], foreign: set[str]
 ) -> _Closing | None:
     """Closes one namespace to all but the namespaces that the expression ``allowed`` selects. Returns None if it is
-    closed already, or if the effect of a change is not certain."""
+    closed already. Raises `_NeedsDecision` if the effect of a change is not certain."""
     rules = Rules.of(cluster, namespace)
     templates = pod_specs.read(cluster, namespace)
-    if rules.admin or rules.unevaluated or templates is None:
-        return None
-    if _is_exposed(cluster, namespace, templates, foreign):
-        return None
+    if rules.admin or rules.unevaluated:
+        raise _NeedsDecision("admin policies, or those of a network plugin or mesh, may apply too")
+    if templates is None:
+        raise _NeedsDecision(
+            "the workloads could not be listed; `k8sha rbac` prints the permissions"
+        )
+
+    entry_points = listed(_entry_points(cluster, namespace, templates, foreign))
+    if entry_points:
+        raise _NeedsDecision(
+            f"it could cut off the clients of {entry_points}. Allow them on the pods and target ports "
+            "that they use, with an ipBlock or with a rule without `from`"
+        )
     if known_calls.has_discovering_client(cluster, namespace, foreign):
-        return None
+        raise _NeedsDecision(
+            "a pod of another tenant may list the endpoints here, as a metrics scraper does, and its calls are unknown"
+        )
 
     needed = []
     policies = []
@@ -199,11 +275,13 @@ def _close(
     selectors = [each.spec.pod_selector for each in policies if "Ingress" in each.directions]
     if not any(selector.everything for selector in selectors):
         # Policies add up: a new one for all pods would open those that another one isolates today.
-        for pod in templates.values():
+        for workload, pod in templates.items():
             if any(selector.matches(labels_of(pod)) for selector in selectors):
-                return None
+                raise _NeedsDecision(
+                    f"it would admit more clients to {workload}, which another policy isolates"
+                )
         if any(name_of(obj) == NAME for obj in objects):
-            return None
+            raise _NeedsDecision(f"NetworkPolicy {NAME} exists, and does not isolate all pods")
 
         manifest = _manifest(NAME, namespace, {}, [_narrowed({}, allowed)])
         like = objects[0] if objects else None
@@ -238,27 +316,27 @@ def _narrowed(rule: Mapping[str, Any], allowed: dict[str, Any]) -> dict[str, Any
     return {**rule, "from": peers}
 
 
-def _is_exposed(
+def _entry_points(
     cluster: Cluster, namespace: str, templates: pod_specs.Templates, foreign: set[str]
-) -> bool:
-    """Whether clients that are not pods may connect: no namespaceSelector matches a load balancer or the API server."""
-    services = cluster.snapshot.current("v1", "Service", namespace)
-    with_webhooks = _namespaces_of_webhooks(cluster)
-
-    for service in services:
+) -> Iterator[str]:
+    """Yields what has clients that no namespaceSelector matches, such as a load balancer or the API server."""
+    for service in cluster.snapshot.current("v1", "Service", namespace):
         spec = service["spec"]
-        if spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs"):
-            return True
+        if spec.get("type") in {"LoadBalancer", "NodePort"}:
+            yield f"Service {namespace}/{name_of(service)} (type {spec['type']})"
+        elif spec.get("externalIPs"):
+            yield f"Service {namespace}/{name_of(service)} (externalIPs)"
 
-    for pod in templates.values():
+    for workload, pod in templates.items():
         if any(pod_specs.has_host_port(container) for container in pod_specs.containers(pod)):
-            return True
+            yield f"{workload} (hostPort)"
 
     for route in published_ports.routes(cluster, namespace):
         if not known_calls.is_served_by_pods(cluster, route, foreign):
-            return True
+            yield f"{route['kind']} {namespace}/{name_of(route)}"
 
-    return namespace in with_webhooks
+    if namespace in _namespaces_of_webhooks(cluster):
+        yield "an admission webhook"
 
 
 def _namespaces_of_webhooks(cluster: Cluster) -> set[str]:

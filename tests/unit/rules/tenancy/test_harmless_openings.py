@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.clusters.spec import Expectations
 from pytest_k8sha.rules.judge import Judge
@@ -67,6 +68,8 @@ def findings(monkeypatch):
     """Returns the failed findings of a check about one namespace, without their fixes."""
     monkeypatch.setattr(written_connections, "isolate", lambda *_: None)
     monkeypatch.setattr(lifecycle, "isolate", lambda *_: None)
+    monkeypatch.setattr(written_connections, "no_fix_reason", lambda *_: "")
+    monkeypatch.setattr(lifecycle, "no_fix_reason", lambda *_: "")
 
     def run(*objects, check=written_connections.judge_written, namespace="bank", **options):
         judge = Judge()
@@ -220,3 +223,22 @@ def test_a_privileged_namespace_is_a_suggestion_only_for_a_node_agent(
 
     labels = {"pod-security.kubernetes.io/enforce": level}
     assert bool(podsecurity_labels._privileged_agent(None, "bank", labels)) == is_suggestion
+
+
+@pytest.mark.parametrize("check", [lifecycle.judge_complete, written_connections.judge_written])
+def test_a_missing_patch_names_the_load_balancer_and_the_known_calls(check, monkeypatch):
+    objects = [
+        service("shop/public", 80, type="LoadBalancer"),
+        service("shop/cart", 80),
+        deployment("shop/web", {"CART_ADDR": "cart:80"}),
+    ]
+    calls = map_of(objects)
+    monkeypatch.setattr("pytest_k8sha.rules.tenancy.fixes.network.declared_map", lambda _: calls)
+
+    judge = Judge()
+    check(judge, *world(*objects))
+
+    explained = [finding for finding in judge.findings if finding.no_fix_reason]
+    assert {(finding.namespace, finding.fix) for finding in explained} == {("shop", None)}
+    assert "Service shop/public" in explained[0].no_fix_reason
+    assert "shop/web → shop/cart" in explained[0].no_fix_reason
