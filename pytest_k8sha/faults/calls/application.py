@@ -234,6 +234,17 @@ def ips_of(pod: Object) -> list[str]:
     return [entry["ip"] for entry in pod["status"].get("podIPs") or []]
 
 
+def is_same_name(first: str, second: str) -> bool:
+    """Returns whether two names agree, apart from a kind, namespace or port that only one has."""
+    first_host, first_port = _split(first.rpartition("/")[2])
+    second_host, second_port = _split(second.rpartition("/")[2])
+    if first_port and second_port and first_port != second_port:
+        return False
+
+    shorter, longer = sorted([first_host, second_host], key=len)
+    return shorter in {longer, longer.rpartition(".")[0]}
+
+
 def _split(name: str) -> tuple[str, int]:
     """Splits ``db.shop.svc:5432`` into ``db.shop`` and 5432. Without a port, that is 0."""
     host, colon, port = name.rpartition(":")

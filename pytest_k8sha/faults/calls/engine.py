@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.faults.calls.application import Application
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.faults.calls.application import Application, is_same_name
 from pytest_k8sha.faults.calls.proxy import Proxy
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
@@ -24,7 +26,9 @@ _EFFECTS = {
     "hang": "held",
     "delay": "delayed",
     "status": "answered with an error",
+    "drop-response": "left without the server's response",
 }
+_MAX_LISTED = 10
 
 
 def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
@@ -37,15 +41,51 @@ def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
             seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}",
         )
 
-    if fault.action == "status" and any(
-        call.dependency.caller == caller and not call.fault for call in calls
-    ):
-        return Observation(
-            holds=False,
-            seen=f"{caller} made no call to {target} with HTTP or gRPC, and without TLS",
-        )
+    unaffected = [
+        call
+        for call in calls
+        if is_same_name(call.dependency.caller, caller)
+        and is_same_name(call.dependency.target, target)
+    ]
+    if not unaffected:
+        return Observation(holds=False, seen=f"{caller} made no call to {target}")
 
-    return Observation(holds=False, seen=f"{caller} made no call to {target}")
+    summary = f"`{fault}` did not apply to what the proxy saw: {_list_calls(unaffected)}"
+    return Observation(holds=False, seen="; ".join([summary, *_reasons(fault, unaffected)]))
+
+
+def _list_calls(calls: Sequence[Call]) -> str:
+    """Returns the number of calls of each operation, and of connections without operations."""
+    operations = Counter(call.operation for call in calls if call.operation)
+    entries = [f"{operation} (calls: {count})" for operation, count in operations.most_common()]
+
+    connections = {(call.pod, call.connection): call for call in calls if not call.operation}
+    protocols = Counter("TLS" if call.protocol == "tls" else "TCP" for call in connections.values())
+    entries += [f"{protocol} (connections: {count})" for protocol, count in protocols.items()]
+    return listed(entries, limit=_MAX_LISTED)
+
+
+def _reasons(fault: CallFault, calls: Sequence[Call]) -> Iterator[str]:
+    """Yields what may explain why a fault has affected none of the calls to its target."""
+    protocols = {call.protocol for call in calls}
+    if protocols & {"tcp", "tls"}:
+        if fault.action == "status":
+            yield "a status needs HTTP or gRPC without TLS"
+        elif fault.operation:
+            yield "with plain TCP and TLS, the proxy sees no operations, and can only count connections"
+        elif fault.nth:
+            yield "with plain TCP and TLS, `call N` counts connections, not requests"
+
+    if fault.action == "drop-response":
+        if "tls" in protocols:
+            yield "with TLS, the proxy cannot tell a response from the handshake, so it drops none"
+        elif any(call.outcome != "answered" and not call.status for call in calls):
+            yield "a response is dropped only once the server has sent it"
+
+    if fault.nth and len({call.pod for call in calls}) > 1:
+        yield "each pod of the caller counts its own calls"
+    if any(call.fault for call in calls):
+        yield "some calls got another fault, and a call gets only one"
 
 
 def require_effect(faults: Iterable[CallFault], calls: Sequence[Call]) -> None:

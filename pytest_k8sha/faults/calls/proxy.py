@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
@@ -22,6 +23,24 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 INTERVAL = 1.0
 """Seconds between two looks for new pods. Each also tells the agents that the run is alive."""
 _DNS = 53
+_CALL_FIELDS = ("protocol", "start", "end", "outcome", "fault", "connection", "operation", "status")
+
+
+def agent_settings(fault: CallFault, hang_limit: float) -> dict[str, Any]:
+    """Returns the fields of the agent's `Fault` that are the same for each pod and each injection."""
+    status, grpc_status = fault.statuses
+    return {
+        "name": str(fault),
+        "action": fault.action,
+        "operation": fault.operation,
+        "nth": fault.nth,
+        "onwards": fault.onwards,
+        "seconds": fault.seconds,
+        "hangs": fault.hangs,
+        "limit": hang_limit if fault.hangs else 0.0,
+        "status": status,
+        "grpc_status": grpc_status,
+    }
 
 
 class Proxy:
@@ -40,6 +59,8 @@ class Proxy:
         self.intercepted: set[str] = set()
         """The UIDs of the pods that an agent has found."""
         self._faults: list[CallFault] = []
+        self._injections = Counter[CallFault]()
+        """How often each fault was injected. With each injection, the agents count calls from 1."""
         self._observers: list[bool] = []
         """For each open `observing` block, its ``close``."""
         self._calls: dict[tuple[str, int], Call] = {}
@@ -73,6 +94,7 @@ class Proxy:
                     {pod["spec"]["nodeName"] for _, pod in self._pods(fault.dependency.caller)}
                 )
                 self.application.require(*fault.dependency)
+            self._injections.update(faults)
 
         with self._changed(self._faults, faults):
             for fault in faults:
@@ -198,7 +220,7 @@ class Proxy:
     def _state(self, workload: Component, pod: Object) -> dict[str, Any]:
         """Returns what the agent needs to know about a pod."""
         faults = []
-        for fault in self._faults:
+        for fault in dict.fromkeys(self._faults):
             if workload in self.application.callers(fault.dependency.caller):
                 faults.append(self._describe(fault, pod))
 
@@ -212,16 +234,9 @@ class Proxy:
         }
 
     def _describe(self, fault: CallFault, pod: Object) -> dict[str, Any]:
-        status, grpc_status = fault.statuses
-        return {
-            "name": str(fault),
-            "action": fault.action,
-            "addresses": self.application.addresses(fault.dependency.target, pod),
-            "seconds": fault.seconds,
-            "limit": self.hang_limit if fault.action == "hang" else 0.0,
-            "status": status,
-            "grpc_status": grpc_status,
-        }
+        addresses = self.application.addresses(fault.dependency.target, pod)
+        settings = agent_settings(fault, self.hang_limit)
+        return {**settings, "addresses": addresses, "injection": self._injections[fault]}
 
     def _store(self, node: str, pod: str, caller: str, report: dict[str, Any]) -> None:
         """Records the calls and open connections in an agent's report. DNS counts only if a fault has hit it."""
@@ -230,10 +245,7 @@ class Proxy:
             ip, port = call["destination"]
             if port != _DNS or call["fault"]:
                 target = self.application.target_at(ip, port, call["host"])
-                fields = {
-                    key: call[key]
-                    for key in ("protocol", "start", "end", "outcome", "fault", "connection")
-                }
+                fields = {key: call[key] for key in _CALL_FIELDS}
                 dependency = faulted.get(call["fault"], Dependency(caller, target))
                 self._calls[node, call["id"]] = Call(dependency, pod=pod, **fields)
 

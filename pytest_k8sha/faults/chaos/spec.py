@@ -214,6 +214,28 @@ class Calls(_Model):
     status: int | str = Field(
         503, description="for `status`: an HTTP status, or the name of a gRPC status"
     )
+    operation: str = Field(
+        "", description="only this HTTP method, path or gRPC method, such as `POST /orders/*/ship`"
+    )
+    call: int | None = Field(
+        None,
+        ge=1,
+        strict=True,
+        description="only the Nth matching call of each pod; for plain TCP and TLS, the Nth connection",
+    )
+    from_call: int | None = Field(
+        None, ge=1, strict=True, description="as `call`, and all later ones", alias="fromCall"
+    )
+    hang: bool = Field(
+        default=False,
+        description="for `drop-response`: the client hears nothing, instead of getting a reset",
+    )
+
+    @model_validator(mode="after")
+    def _validate_number(self) -> Calls:
+        if self.call and self.from_call:
+            raise ValueError("give either `call` or `fromCall`, not both")
+        return self
 
 
 class Measure(_Model):
@@ -281,6 +303,7 @@ ACTIONS: dict[str, dict[str, str]] = {
         "hang": "calls get no answer",
         "delay": "calls are delayed by `latency`",
         "status": "HTTP and gRPC calls are answered with the error `status`",
+        "drop-response": "the server handles the call, and its response is lost",
     },
     "manifest": {"apply": "the manifest is created, and deleted to undo the fault"},
 }
@@ -362,6 +385,8 @@ class Spec(_Model):
             )
 
         if self.calls:
+            if self.calls.hang and self.action != "drop-response":
+                raise ValueError("`calls.hang` is only allowed for the action drop-response")
             try:
                 _ = self.call_fault
             except UsageError as error:
@@ -372,9 +397,18 @@ class Spec(_Model):
     def call_fault(self) -> CallFault:
         """The fault that the block ``calls`` describes. Only for a spec that has this block."""
         calls = cast("Calls", self.calls)
-        values = {"delay": text_of(self.latency or 0.0), "status": str(calls.status)}
+        values = {
+            "delay": text_of(self.latency or 0.0),
+            "status": str(calls.status),
+            "drop-response": "hang" if calls.hang else "",
+        }
         return CallFault(
-            Dependency(calls.caller, calls.to), self.action, values.get(self.action, "")
+            Dependency(calls.caller, calls.to),
+            self.action,
+            values.get(self.action, ""),
+            calls.operation,
+            nth=calls.call or calls.from_call or 0,
+            onwards=bool(calls.from_call),
         )
 
     @property

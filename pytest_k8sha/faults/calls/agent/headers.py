@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import hpack
 
-from pytest_k8sha.faults.calls.agent.http2 import Frame, ProtocolError
+from pytest_k8sha.faults.calls.agent.peer import ProtocolError
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.agent.http2 import Frame
 
 Header = tuple[bytes, bytes]
 

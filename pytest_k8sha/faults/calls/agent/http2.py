@@ -5,18 +5,18 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    import asyncio
+from pytest_k8sha.faults.calls.agent.peer import Peer, ProtocolError
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 # Frame types. PRIORITY_UPDATE is from RFC 9218.
 DATA = 0x0
 HEADERS = 0x1
+PRIORITY_FRAME = 0x2
 RST_STREAM = 0x3
 PUSH_PROMISE = 0x5
+GOAWAY = 0x7
 WINDOW_UPDATE = 0x8
 CONTINUATION = 0x9
 PRIORITY_UPDATE = 0x10
@@ -27,13 +27,17 @@ END_HEADERS = 0x4
 PADDED = 0x8
 PRIORITY = 0x20
 
+# Error codes.
+INTERNAL_ERROR = 0x2
+REFUSED_STREAM = 0x7
+CANCEL = 0x8
+
+INITIAL_WINDOW = 65_535
+MAX_STREAM = 0x7FFFFFFF
+
 _HEADER_SIZE = 9
 _MAX_PAYLOAD = 16_384
 """The largest payload that every peer accepts, whatever its settings."""
-
-
-class ProtocolError(OSError):
-    """A peer sent a frame that cannot be parsed. The connection is then reset."""
 
 
 @dataclass(frozen=True)
@@ -56,8 +60,18 @@ class Frame:
         return int.from_bytes(self.raw[:3], "big")
 
     @property
+    def data_size(self) -> int:
+        """The number of bytes that count for flow control."""
+        return self.length if self.type == DATA else 0
+
+    @property
+    def is_message(self) -> bool:
+        """Whether the frame is a part of a request or a response, and not a control frame."""
+        return self.type in {HEADERS, DATA}
+
+    @property
     def ends_stream(self) -> bool:
-        return self.type in {HEADERS, DATA} and bool(self.flags & END_STREAM)
+        return self.is_message and bool(self.flags & END_STREAM)
 
     @property
     def has_header_block(self) -> bool:
@@ -66,9 +80,29 @@ class Frame:
     @property
     def stream(self) -> int:
         """The stream that the frame concerns, or 0 for the connection."""
-        # PRIORITY_UPDATE is sent on stream 0, and names its stream in the payload.
-        offset = _HEADER_SIZE if self.type == PRIORITY_UPDATE else 5
-        return int.from_bytes(self.raw[offset : offset + 4], "big") & 0x7FFFFFFF
+        return _number(self.raw[5:_HEADER_SIZE])
+
+    @property
+    def first_number(self) -> int:
+        """The credit of a WINDOW_UPDATE frame, or the last accepted stream of a GOAWAY frame."""
+        return _number(self.raw[_HEADER_SIZE:])
+
+    @property
+    def promised_stream(self) -> int:
+        """The stream that a PUSH_PROMISE frame opens."""
+        prefix, _ = self._split_payload()
+        return _number(prefix)
+
+    def with_stream(self, stream: int) -> Frame:
+        """Returns the same frame on another stream. It must have no header block."""
+        return Frame(_serialize(self.type, self.flags, stream, self.raw[_HEADER_SIZE:]))
+
+    def split_data(self, size: int) -> tuple[Frame, Frame]:
+        """Splits a DATA frame without padding after ``size`` bytes."""
+        payload = self.raw[_HEADER_SIZE:]
+        first = _serialize(DATA, 0, self.stream, payload[:size])
+        rest = _serialize(DATA, self.flags, self.stream, payload[size:])
+        return Frame(first), Frame(rest)
 
     def header_block(self) -> bytes:
         """Returns the compressed headers of a HEADERS or PUSH_PROMISE frame and its CONTINUATION frames."""
@@ -83,11 +117,11 @@ class Frame:
 
         return b"".join(fragments)
 
-    def with_header_block(self, block: bytes) -> Frame:
-        """Returns the same HEADERS or PUSH_PROMISE frame with other compressed headers, and without padding."""
-        prefix, _ = self._split_payload()
-        flags = self.flags & (END_STREAM | PRIORITY)
-        return header_frame(self.type, flags, self.stream, prefix + block)
+    def with_header_block(self, block: bytes, stream: int) -> Frame:
+        """Returns a HEADERS or PUSH_PROMISE frame with other headers, and without padding and priority."""
+        if self.type == PUSH_PROMISE:
+            block = self.promised_stream.to_bytes(4, "big") + block
+        return header_frame(self.type, self.flags & END_STREAM, stream, block)
 
     def _split_payload(self) -> tuple[bytes, bytes]:
         """Returns the priority or the promised stream, if there is one, and the first fragment of the header block."""
@@ -109,24 +143,27 @@ class Frame:
         return payload[:prefix_size], payload[prefix_size:]
 
 
+def _number(data: bytes) -> int:
+    """Returns the 31-bit number with which data starts."""
+    return int.from_bytes(data[:4], "big") & MAX_STREAM
+
+
 def is_settings(data: bytes) -> bool:
     """Whether data starts with a SETTINGS frame: type 4, no flags, stream 0, and 6 bytes for each setting."""
     return bool(re.match(rb"(?s)\0\0.\x04\0{5}", data)) and data[2] % 6 == 0
 
 
-async def frames(reader: asyncio.StreamReader, start: bytes) -> AsyncIterator[Frame]:
-    """Yields the frames of a connection from which ``start`` has already been read."""
-    buffer = bytearray(start)
+async def frames(peer: Peer) -> AsyncIterator[Frame]:
+    """Yields the frames of a peer until it closes."""
+    buffer = peer.buffer
     offset = 0  # not 0 while CONTINUATION frames are expected
 
     while True:
         header = buffer[offset : offset + _HEADER_SIZE]
         end = offset + _HEADER_SIZE + int.from_bytes(header[:3], "big")
         if len(buffer) < end:
-            data = await reader.read(65536)
-            if not data:
+            if not await peer.receive():
                 return
-            buffer += data
             continue
 
         is_continued = (
@@ -136,8 +173,7 @@ async def frames(reader: asyncio.StreamReader, start: bytes) -> AsyncIterator[Fr
             offset = end
             continue
 
-        yield Frame(bytes(buffer[:end]))
-        del buffer[:end]
+        yield Frame(await peer.read(end))
         offset = 0
 
 
@@ -164,4 +200,11 @@ def header_frame(frame_type: int, flags: int, stream: int, payload: bytes) -> Fr
 
 def window_update(stream: int, size: int) -> bytes:
     """Returns a frame that lets the peer send ``size`` more bytes on a stream, or on the connection if that is 0."""
+    if not size:  # such a frame would be a protocol error
+        return b""
     return _serialize(WINDOW_UPDATE, 0, stream, size.to_bytes(4, "big"))
+
+
+def reset(stream: int, error_code: int) -> bytes:
+    """Returns a frame that ends a stream with an error."""
+    return _serialize(RST_STREAM, 0, stream, error_code.to_bytes(4, "big"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -43,18 +44,32 @@ def search_path() -> str:
     return ":".join(dict.fromkeys(absolute))
 
 
+def _enter_node_root() -> None:
+    """Runs in the child process, before its program is looked up. The image may have no ``chroot``."""
+    os.chroot(INIT / "root")
+    os.chdir("/")
+
+
 def run(program: str, *arguments: str, text: str = "") -> str:
     """Returns the output of a program such as ``iptables-restore``. Raises `OSError` if it fails."""
     path = search_path()
-    done = subprocess.run(
-        ["chroot", str(INIT / "root"), program, "-w", *arguments],  # noqa: S607
-        input=text,
-        env={"PATH": path},
-        capture_output=True,
-        text=True,
-        timeout=20,
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            [program, "-w", *arguments],
+            preexec_fn=_enter_node_root,
+            input=text,
+            env={"PATH": path},
+            capture_output=True,
+            text=True,
+            timeout=20,
+            check=False,
+        )
+    except FileNotFoundError:
+        raise NotInstalled(f"the node has no {program} in {path}") from None
+    except subprocess.SubprocessError as error:
+        raise OSError(f"cannot run {program} in the node's file system: {error}") from error
+
+    # The program may be a script that selects another one.
     if done.returncode == _COMMAND_NOT_FOUND:
         raise NotInstalled(f"the node has no working {program} in {path} ({done.stderr.strip()})")
     if done.returncode:

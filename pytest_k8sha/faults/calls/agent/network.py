@@ -20,8 +20,9 @@ MARK = 0x6B38
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNET = 0x40000000
+_PIDFD_OPEN = 434
 _PIDFD_GETFD = 438
-"""The number of the system call pidfd_getfd."""
+"""The numbers of two system calls. Some builds of Python lack `os.pidfd_open`."""
 _ORIGINAL_DST = 80
 """The socket option SO_ORIGINAL_DST."""
 _ESTABLISHED = "01"
@@ -91,8 +92,10 @@ class Network:
 
     def socket(self, version: int) -> socket.socket:
         """Returns a non-blocking TCP socket in the pod's namespace, which the rules do not redirect."""
+        family = socket.AF_INET if version == 4 else socket.AF_INET6
         with self.entered():
-            created = socket.socket(socket.AF_INET if version == 4 else socket.AF_INET6)
+            # asyncio sets TCP_NODELAY only if the protocol is named.
+            created = socket.socket(family, proto=socket.IPPROTO_TCP)
         created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
         created.setblocking(False)  # noqa: FBT003 - takes no keyword
         return created
@@ -196,7 +199,8 @@ def _address(text: str) -> Address:
 
 def _shut_down_socket(pid: int, descriptor: int) -> None:
     """Shuts down a socket of another process, through a duplicate of its file descriptor."""
-    with os.fdopen(os.pidfd_open(pid), "rb") as process:
+    pidfd = _checked(_LIBC.syscall(_PIDFD_OPEN, pid, 0))
+    with os.fdopen(pidfd, "rb") as process:
         copy = _checked(_LIBC.syscall(_PIDFD_GETFD, process.fileno(), descriptor, 0))
 
     # The connection may already be closed.

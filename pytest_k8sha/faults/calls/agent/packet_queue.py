@@ -9,7 +9,7 @@ import struct
 import time
 from contextlib import suppress
 
-from pytest_k8sha.faults.calls.agent.calls import Call, Caller
+from pytest_k8sha.faults.calls.agent.calls import Call, Caller, hold
 
 # From linux/netlink.h and linux/netfilter/nfnetlink_queue.h.
 _NETFILTER = 12
@@ -82,7 +82,7 @@ class PacketQueue:
         # A segment without data, such as an acknowledgement, passes at once.
         if segment_size > tcp_header_size and self._caller.fault_on(destination):
             call = self._caller.add(Call(destination))
-            await self._caller.hold(destination, {0: call}, time.time())
+            await hold(lambda: self._caller.fault_on(destination), [call], time.time())
             call.finish("answered")
 
         self._send(_VERDICT, 2, struct.pack("!I", _ACCEPT) + packet_id)

@@ -6,10 +6,10 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 from dataclasses import asdict
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.faults.calls.agent.calls import Call, Caller, Fault
-from pytest_k8sha.faults.calls.agent.connection import Connection, Stream
+from pytest_k8sha.faults.calls.agent.connection import relay_connection
 from pytest_k8sha.faults.calls.agent.network import (
     Address,
     Network,
@@ -17,6 +17,9 @@ from pytest_k8sha.faults.calls.agent.network import (
     original_destination,
 )
 from pytest_k8sha.faults.calls.agent.packet_queue import PacketQueue
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.calls.agent.peer import Socket
 
 _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
 
@@ -51,8 +54,8 @@ class Pod:
             return
 
         self._count_refusals()
-        self._caller.faults = faults = [Fault(**fault) for fault in settings["faults"]]
-        self._caller.expired &= {fault.name for fault in faults}
+        faults = [Fault(**fault) for fault in settings["faults"]]
+        self._caller.set_faults(faults)
         for version in set(settings["versions"]) - self._ports.keys():
             listener = self.network.socket(version)
             listener.bind((_LOOPBACK[version], 0))
@@ -66,20 +69,23 @@ class Pod:
             return
 
         await asyncio.sleep(0.005)  # accepts the connections that have just been redirected
-        direct = {c: self._caller.fault_on(c.destination) for c in self._direct()}
-        queued = [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]
+        queued = []
+        self._closed = []
+        for connection in self._direct():
+            fault = self._caller.fault_on(connection.destination)
+            # Only the proxy can tell calls apart, so such a client has to connect again.
+            if settings["close"] or self._caller.call_faults_on(connection.destination):
+                self._closed.append(connection)
+            elif fault and fault.action in {"hang", "delay"}:
+                queued.append(connection)
+
         if queued:
             self._set_rules(faults, queued, everything=settings["all"])
-
-        # Only the proxy can answer with a status, so such a client has to connect again.
-        self._closed = [
-            c for c, f in direct.items() if settings["close"] or (f and f.action == "status")
-        ]
         self.network.shut_down(self._closed)
 
     def stop_intercepting(self) -> None:
         self._set_rules([], [], everything=False)
-        self._caller.faults = []
+        self._caller.set_faults([])
 
     def _direct(self) -> list[OpenConnection]:
         """Returns the open connections that do not go through the proxy."""
@@ -101,7 +107,7 @@ class Pod:
             filters = []
             refusals = []
             for fault, address in _targets(faults, version):
-                if fault.action == "refuse":
+                if fault.action == "refuse" and not fault.is_per_call:
                     nat.append(f"{_to(address)} -j RETURN")
                     filters.append(f"{_to(address)} -j REJECT --reject-with tcp-reset")
                     refusals.append((fault, address, 0))
@@ -139,7 +145,7 @@ class Pod:
         ports = {writer.get_extra_info("peername")[1]}
         self._proxied |= ports
 
-        async def connect() -> Stream:
+        async def connect() -> Socket:
             server = self.network.socket(_version(destination[0]))
             await asyncio.get_running_loop().sock_connect(server, destination)
             ports.add(server.getsockname()[1])
@@ -147,7 +153,7 @@ class Pod:
             return await asyncio.open_connection(sock=server)
 
         try:
-            await Connection(self._caller, destination, (reader, writer)).run(connect)
+            await relay_connection(self._caller, destination, (reader, writer), connect)
         finally:
             self._proxied -= ports
 

@@ -5,9 +5,18 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.faults.calls.agent import http2
+
 if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.agent.calls import Fault
-    from pytest_k8sha.faults.calls.agent.headers import Header
+    from pytest_k8sha.faults.calls.agent.headers import DecodedFrame, Header
+
+GRPC_UNAVAILABLE = [
+    (b":status", b"200"),
+    (b"content-type", b"application/grpc"),
+    (b"grpc-status", b"14"),
+    (b"grpc-message", b"fault injected by k8sha"),
+]
 
 _GRPC_CONTENT_TYPE = re.compile(r"(?i)application/grpc($|[+;])")
 _GRPC_TO_HTTP = {
@@ -42,9 +51,18 @@ def http_outcome(status: int) -> str:
     return "error" if status >= 500 else "answered"
 
 
-def grpc_outcome(grpc_status: str) -> str:
-    """Returns the outcome of the equivalent HTTP status. A missing or unknown status is an error."""
-    return http_outcome(_GRPC_TO_HTTP.get(grpc_status, 500))
+def of_response(response: DecodedFrame, *, grpc: bool) -> int:
+    """Returns the final HTTP status that a frame of a server gives, or its equivalent for gRPC; else 0."""
+    if not grpc:
+        status = response.header(":status")
+        return int(status) if re.fullmatch(r"[2-9][0-9][0-9]", status) else 0
+
+    if response.frame.ends_stream:
+        # A missing or unknown status is an error.
+        return _GRPC_TO_HTTP.get(response.header("grpc-status"), 500)
+
+    # A subscription has no status until it ends, so its first message counts as the answer.
+    return 200 if response.frame.type == http2.DATA else 0
 
 
 def http_status(fault: Fault) -> int:

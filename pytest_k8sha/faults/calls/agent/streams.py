@@ -1,146 +1,270 @@
-"""The streams of one HTTP/2 connection: which of them the server gets, and how their calls end."""
+"""Holds back or removes single streams of an HTTP/2 connection, and keeps it valid for both peers.
+
+Frames pass unchanged until a fault selects a stream. From then on, three things need care:
+
+- **Header compression.** The peers' dynamic tables differ, so each header block is encoded again.
+- **Stream ids** must increase. A stream that others have overtaken gets a new id towards the server.
+- **Flow control.** The proxy returns the credit for data that it holds or discards, so that the other
+  streams go on. If it forwards such data later, it keeps the credit that the server returns for it.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
 
-from pytest_k8sha.faults.calls.agent import headers, http2, statuses
+from pytest_k8sha.faults.calls.agent import headers, http2
+from pytest_k8sha.faults.calls.agent.headers import DecodedFrame
 
-if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.agent.calls import Fault
-    from pytest_k8sha.faults.calls.agent.headers import DecodedFrame
+
+@dataclass
+class Stream:
+    """A stream with the ``id`` that the client knows. ``server_id`` is 0 until the server knows it."""
+
+    id: int
+    server_id: int = 0
+    is_held: bool = False
+    discards_request: bool = False
+    discards_response: bool = False
+    request_ended: bool = False
+    response_ended: bool = False
+    pending: deque[DecodedFrame] = field(default_factory=deque)
+    """The client's frames that wait for the end of a fault, or for the server's window."""
+    deferred_response: bytes = b""
+    """The proxy's own response, if it waits for the end of the request."""
 
 
 class Streams:
-    """Decides what to send, and does no I/O.
+    """The open streams of one connection. Writes frames with the two functions, and never waits."""
 
-    A *withheld* stream is one of which the server gets no frame at all. The server only sees that a stream id was
-    skipped, which HTTP/2 allows. Forwarding the headers and then resetting the stream would not do: a request without a
-    body is complete with its headers, and servers close a connection that has many resets.
-    """
+    def __init__(
+        self, to_client: Callable[[bytes], None], to_server: Callable[[bytes], None]
+    ) -> None:
+        self._to_client = to_client
+        self._to_server = to_server
+        self.by_client_id: dict[int, Stream] = {}
+        self.by_server_id: dict[int, Stream] = {}
+        self._is_rewriting = False
+        self._last_server_id = -1
+        self._highest_accepted_id = http2.MAX_STREAM
+        """The server lowers it with GOAWAY."""
+        self._window = http2.INITIAL_WINDOW
+        """How many more bytes of data the server accepts on the connection."""
+        self._advanced_credit = 0
+        """The credit that the client has already got for forwarded data."""
 
-    def __init__(self) -> None:
-        self._last_received = 0
-        self._last_forwarded = 0
-        self._withheld: set[int] = set()
-        self._discarded: set[int] = set()
-        """The streams of which the server gets no more data. They include the withheld ones."""
-        self._rejected: set[int] = set()
-        """The withheld streams that the proxy answers, and whose request has not ended."""
-        self._deferred: dict[int, bytes] = {}
-        """The proxy's responses that wait for the end of their request, by stream."""
-        self._grpc: set[int] = set()
-        """The open streams whose request is a gRPC call."""
+    def open(self, stream_id: int) -> Stream:
+        self.by_client_id[stream_id] = Stream(stream_id)
+        return self.by_client_id[stream_id]
 
-    def open(self, request: DecodedFrame) -> bool:
-        """Returns whether this frame of the client starts a request, and if so, notes its protocol."""
-        frame = request.frame
-        # Trailers are HEADERS frames too, on a stream that is already open.
-        if frame.type != http2.HEADERS or frame.stream <= self._last_received:
-            return False
+    def hold(self, stream: Stream) -> None:
+        self._is_rewriting = True
+        stream.is_held = True
 
-        self._last_received = frame.stream
-        if statuses.is_grpc(request.header("content-type")):
-            self._grpc.add(frame.stream)
-        return True
+    def release(self, stream: Stream) -> None:
+        stream.is_held = False
+        self._forward_pending(stream)
 
-    def close(self, stream: int) -> None:
-        self._grpc.discard(stream)
+    def discard_request(self, stream: Stream) -> None:
+        """Keeps the rest of a request from the server.
 
-    def discard(self, stream: int) -> None:
-        """Keeps the rest of a request from the server, or all of it if its headers have not been forwarded yet."""
-        self._discarded.add(stream)
-        is_pushed = stream % 2 == 0
-        if stream > self._last_forwarded and not is_pushed:
-            self._withheld.add(stream)
+        If that is all of it, the server only sees that an id was skipped, which HTTP/2 allows.
+        """
+        self._is_rewriting = True
+        stream.discards_request = True
+        stream.pending.clear()
 
-    def is_faultable(self, frame: http2.Frame) -> bool:
-        """Returns whether a fault holds this frame back. Control frames and discarded streams do not wait."""
-        return frame.type in {http2.HEADERS, http2.DATA} and frame.stream not in self._discarded
+    def discard_response(self, stream: Stream) -> None:
+        self._is_rewriting = True
+        stream.discards_response = True
 
-    def reject(self, request: DecodedFrame, fault: Fault) -> bytes:
-        """Withholds a new request, and returns the fault's response, or nothing if `for_client` returns it later."""
-        stream = request.frame.stream
-        is_grpc = stream in self._grpc
-        block = headers.encode(statuses.response_headers(fault, grpc=is_grpc))
-        response = http2.header_frame(http2.HEADERS, http2.END_STREAM, stream, block).raw
+    def respond(
+        self, stream: Stream, fields: list[headers.Header], *, after_request: bool = False
+    ) -> None:
+        """Ends a stream with a response of the proxy."""
+        self._detach_server(stream)
 
-        self._rejected.add(stream)
-        self.discard(stream)
-        self.close(stream)
+        block = headers.encode(fields)
+        response = http2.header_frame(http2.HEADERS, http2.END_STREAM, stream.id, block).raw
+        if after_request:
+            stream.deferred_response = response
+        else:
+            self._to_client(response)
 
-        # curl 7.88 hangs if the response arrives during its upload. Other requests must be answered at once, because
-        # their client may wait for the server before it sends more.
-        is_upload = (
-            request.header("content-length") and not request.header("expect") and not is_grpc
-        )
-        if is_upload:
-            self._deferred[stream] = response
-            return b""
-        return response
+        stream.response_ended = True
+        self._forget_if_ended(stream)
 
-    def for_server(self, decoded: DecodedFrame) -> bytes:
-        """Returns what the server gets for a frame of the client, which may be nothing."""
+    def reset(self, stream: Stream, error_code: int) -> None:
+        self._detach_server(stream)
+        self._to_client(http2.reset(stream.id, error_code))
+        self._forget(stream)
+
+    def _detach_server(self, stream: Stream) -> None:
+        self.discard_request(stream)
+        if self.by_server_id.pop(stream.server_id, None):
+            self._to_server(http2.reset(stream.server_id, http2.CANCEL))
+
+    def _forget(self, stream: Stream) -> None:
+        stream.pending.clear()
+        self.by_client_id.pop(stream.id, None)
+        self.by_server_id.pop(stream.server_id, None)
+
+    def _forget_if_ended(self, stream: Stream) -> None:
+        if stream.request_ended and stream.response_ended:
+            self._forget(stream)
+
+    def from_client(self, decoded: DecodedFrame) -> None:
+        """Forwards, holds or discards a frame of the client."""
         frame = decoded.frame
-        # Even RST_STREAM or WINDOW_UPDATE would be a connection error on a stream that the server has not seen.
-        if frame.stream in self._withheld:
-            return b""
-        if frame.stream in self._discarded and frame.type in {http2.HEADERS, http2.DATA}:
-            return b""
+        stream = self.by_client_id.get(frame.stream)
 
-        if frame.type == http2.HEADERS:
-            self._last_forwarded = max(self._last_forwarded, frame.stream)
-        return self.serialize(decoded)
+        # Priorities are only hints, and refer to ids that may have changed.
+        if self._is_rewriting and frame.type in {http2.PRIORITY_FRAME, http2.PRIORITY_UPDATE}:
+            return
 
-    def for_client(self, frame: http2.Frame) -> bytes:
-        """Returns the proxy's own reply to a frame of the client: flow-control credit, or a deferred response."""
-        stream = frame.stream
-        if stream not in self._discarded:
-            return b""
+        if stream:
+            self._on_request_frame(stream, decoded)
+        elif frame.stream and self._is_rewriting:  # the stream is closed
+            self._to_client(http2.window_update(0, frame.data_size))
+        else:
+            self._window -= frame.data_size
+            self._to_server(frame.raw)
 
-        reply = b""
-        if frame.type == http2.DATA and frame.length:
-            reply += http2.window_update(0, frame.length)
-            # Credit for the stream itself lets the client send the rest of the body.
-            if stream in self._rejected and not frame.ends_stream:
-                reply += http2.window_update(stream, frame.length)
-
-        if frame.ends_stream or frame.type == http2.RST_STREAM:
-            self._rejected.discard(stream)
-            response = self._deferred.pop(stream, b"")
-            if frame.ends_stream:
-                reply += response
-        return reply
-
-    def serialize(self, decoded: DecodedFrame) -> bytes:
-        """Returns a frame of either peer as the other one can decode it."""
+    def _on_request_frame(self, stream: Stream, decoded: DecodedFrame) -> None:
         frame = decoded.frame
-        # Once a header block was dropped or added, the dynamic tables of the client and the server differ for good.
-        if frame.has_header_block and self._discarded:
-            return frame.with_header_block(headers.encode(decoded.headers)).raw
-        return frame.raw
-
-    def outcome(self, response: DecodedFrame) -> str:
-        """Returns what a frame of the server says about the outcome of its call, or an empty string."""
-        frame = response.frame
         if frame.type == http2.RST_STREAM:
-            return "error"
+            # On a stream that the server has not seen, this would be a connection error.
+            if stream.server_id in self.by_server_id:
+                self._forward(stream, decoded)
+            self._forget(stream)
+        elif stream.discards_request:
+            self._discard_request_frame(stream, frame)
+        elif self._must_wait(stream, frame):
+            stream.pending.append(decoded)
+            self._to_client(http2.window_update(0, frame.data_size))
+            self._forward_pending(stream)
+        else:
+            self._forward(stream, decoded)
 
-        if frame.stream in self._grpc:
-            return _grpc_outcome(response)
+    def _must_wait(self, stream: Stream, frame: http2.Frame) -> bool:
+        if stream.is_held:
+            return True
+        if not self._is_rewriting or not frame.is_message:
+            return False
+        return bool(stream.pending) or frame.data_size > self._window
 
-        status = response.header(":status")
-        # 1xx is not final.
-        if frame.type == http2.HEADERS and status.isdecimal() and int(status) >= 200:
-            return statuses.http_outcome(int(status))
-        return ""
+    def _discard_request_frame(self, stream: Stream, frame: http2.Frame) -> None:
+        self._to_client(http2.window_update(0, frame.data_size))
+        if frame.ends_stream:
+            stream.request_ended = True
+            self._to_client(stream.deferred_response)
+            self._forget_if_ended(stream)
+        elif stream.response_ended:
+            # Lets the client send the rest of a request that the proxy answers.
+            self._to_client(http2.window_update(stream.id, frame.data_size))
 
+    def _forward_pending(self, stream: Stream) -> None:
+        while stream.pending and not stream.is_held:
+            decoded = stream.pending[0]
+            if decoded.frame.data_size <= self._window:
+                stream.pending.popleft()
+            elif self._window > 0 and not decoded.frame.flags & http2.PADDED:
+                # A server may return no credit until its window is used up.
+                first, rest = decoded.frame.split_data(self._window)
+                decoded = DecodedFrame(first)
+                stream.pending[0] = DecodedFrame(rest)
+            else:
+                return
 
-def _grpc_outcome(response: DecodedFrame) -> str:
-    if response.frame.ends_stream:
-        return statuses.grpc_outcome(response.header("grpc-status"))
+            self._advanced_credit += decoded.frame.data_size
+            self._forward(stream, decoded)
 
-    # A subscription has no status until it ends, so its first message counts as the answer.
-    if response.frame.type == http2.DATA:
-        return "answered"
-    return ""
+    def _forward(self, stream: Stream, decoded: DecodedFrame) -> None:
+        if not stream.server_id:
+            stream.server_id = max(stream.id, self._last_server_id + 2)
+            self._last_server_id = stream.server_id
+            if self._is_ignored(stream):
+                self.reset(stream, http2.REFUSED_STREAM)
+                return
+            self.by_server_id[stream.server_id] = stream
+
+        self._window -= decoded.frame.data_size
+        self._to_server(self._serialize(decoded, stream.server_id))
+        if decoded.frame.ends_stream:
+            stream.request_ended = True
+            self._forget_if_ended(stream)
+
+    def _is_ignored(self, stream: Stream) -> bool:
+        """Returns whether a GOAWAY excludes a stream only by its new id, so the client cannot tell."""
+        return stream.id <= self._highest_accepted_id < stream.server_id
+
+    def from_server(self, decoded: DecodedFrame) -> None:
+        """Forwards or discards a frame of the server."""
+        frame = decoded.frame
+        stream = self.by_server_id.get(frame.stream)
+        if stream:
+            self._on_response_frame(stream, decoded)
+        elif not frame.stream:
+            self._on_connection_frame(frame)
+        elif self._is_rewriting:  # the stream is closed
+            self._discard_response_frame(frame)
+        else:
+            self._to_client(frame.raw)
+
+    def _on_response_frame(self, stream: Stream, decoded: DecodedFrame) -> None:
+        frame = decoded.frame
+        if stream.discards_response and frame.type != http2.WINDOW_UPDATE:
+            self._discard_response_frame(frame)
+            if not frame.ends_stream:
+                self._to_server(http2.window_update(stream.server_id, frame.data_size))
+        else:
+            self._to_client(self._serialize(decoded, stream.id))
+            if frame.type == http2.PUSH_PROMISE:
+                self._open_pushed(frame.promised_stream)
+
+        if frame.type == http2.RST_STREAM:
+            self._forget(stream)
+        elif frame.ends_stream:
+            stream.response_ended = True
+            self._forget_if_ended(stream)
+
+    def _open_pushed(self, stream_id: int) -> None:
+        stream = Stream(stream_id, server_id=stream_id, request_ended=True)
+        self.by_client_id[stream_id] = stream
+        self.by_server_id[stream_id] = stream
+
+    def _discard_response_frame(self, frame: http2.Frame) -> None:
+        self._to_server(http2.window_update(0, frame.data_size))
+        if frame.type == http2.PUSH_PROMISE:
+            self._to_server(http2.reset(frame.promised_stream, http2.CANCEL))
+
+    def _on_connection_frame(self, frame: http2.Frame) -> None:
+        if frame.type == http2.WINDOW_UPDATE:
+            self._on_credit(frame.first_number)
+            return
+
+        self._to_client(frame.raw)
+        if frame.type == http2.GOAWAY:
+            self._highest_accepted_id = frame.first_number
+            for stream in list(self.by_server_id.values()):
+                if self._is_ignored(stream):
+                    self.reset(stream, http2.REFUSED_STREAM)
+
+    def _on_credit(self, credit: int) -> None:
+        kept = min(credit, self._advanced_credit)
+        self._advanced_credit -= kept
+        self._to_client(http2.window_update(0, credit - kept))
+
+        self._window += credit
+        for stream in list(self.by_server_id.values()):
+            self._forward_pending(stream)
+
+    def _serialize(self, decoded: DecodedFrame, stream_id: int) -> bytes:
+        """Returns a frame of either peer as the other one can read it."""
+        frame = decoded.frame
+        if not self._is_rewriting:
+            return frame.raw
+        if frame.has_header_block:
+            return frame.with_header_block(headers.encode(decoded.headers), stream_id).raw
+        return frame.with_stream(stream_id).raw

@@ -2,12 +2,16 @@
 
 import asyncio
 import threading
+from functools import partial
+from http.server import ThreadingHTTPServer
 
 import pytest
 
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.faults.calls.agent.calls import Caller, Fault
-from pytest_k8sha.faults.calls.agent.connection import Connection
+from pytest_k8sha.faults.calls.agent.calls import Caller, Fault, number
+from pytest_k8sha.faults.calls.agent.connection import relay_connection
+from pytest_k8sha.faults.calls.fault import CallFault
+from pytest_k8sha.faults.calls.proxy import agent_settings
 
 
 class Proxied:
@@ -18,15 +22,20 @@ class Proxied:
         self.address = self.server.sockets[0].getsockname()
 
     async def _serve(self, *client):
-        await Connection(self.caller, self._destination, client).run(
-            lambda: asyncio.open_connection(*self._destination)
-        )
+        connect = partial(asyncio.open_connection, *self._destination)
+        await relay_connection(self.caller, self._destination, client, connect)
 
-    def inject(self, action, **values):
-        self.caller.faults = [Fault(action, action, [self._destination], **values)]
+    def inject(self, *lines, limit=0.0):
+        """Injects faults, each written without its caller and target, and named by its action."""
+        faults = []
+        for line in lines:
+            fault = CallFault.parse(f"web -> api {line}")
+            settings = agent_settings(fault, limit) | {"name": fault.action}
+            faults.append(Fault(addresses=[self._destination], injection=number(), **settings))
+        self.caller.set_faults(faults)
 
     def undo(self):
-        self.caller.faults = []
+        self.caller.set_faults([])
 
     def expect(self, *outcomes):
         def seen():
@@ -54,3 +63,18 @@ def proxy():
     loop.call_soon_threadsafe(loop.stop)
     thread.join()
     loop.close()
+
+
+@pytest.fixture
+def serve(proxy):
+    servers = []
+
+    def start(handler):
+        servers.append(server := ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        return proxy(server.server_port)
+
+    yield start
+    for server in servers:
+        server.shutdown()
+        server.server_close()

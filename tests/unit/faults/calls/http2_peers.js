@@ -62,6 +62,7 @@ function send({ method = "GET", path = "/", token = "", size = 0, trailer = "", 
 }
 
 const promised = [];
+const started = [];
 const commands = {
   listen(options) {
     server = http2.createServer(options).on("stream", onStream);
@@ -78,6 +79,8 @@ const commands = {
     return new Promise((resolve) => client.settings(settings, () => resolve(true)));
   },
   send: ({ requests }) => Promise.all(requests.map(send)),
+  start: ({ requests }) => started.push(...requests.map(send)),
+  finish: () => Promise.all(started.splice(0)),
   report: () => ({ received, serverEvents, promised }),
 };
 

@@ -4,10 +4,9 @@ import http.client
 import socket
 import socketserver
 import ssl
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import grpc
 import pytest
@@ -15,21 +14,6 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.calls.agent.calls import Call, Caller
-
-
-@pytest.fixture
-def serve(proxy):
-    servers = []
-
-    def start(handler):
-        servers.append(server := ThreadingHTTPServer(("127.0.0.1", 0), handler))
-        threading.Thread(target=server.serve_forever, args=[0.01]).start()
-        return proxy(server.server_port)
-
-    yield start
-    for server in servers:
-        server.shutdown()
-        server.server_close()
 
 
 class Echo(BaseHTTPRequestHandler):
@@ -73,7 +57,7 @@ def test_http_passes_unchanged_and_each_request_is_one_call(web):
 
 def test_http_gets_the_status_until_the_fault_is_undone(web):
     proxied, _, post = web
-    proxied.inject("status", status=429)
+    proxied.inject("status 429")
     assert post(b"x" * 1_000_000) == (429, b"")
     proxied.undo()
     assert post() == (200, b"hello")
@@ -82,7 +66,7 @@ def test_http_gets_the_status_until_the_fault_is_undone(web):
 
 def test_an_http_client_gets_the_equivalent_of_a_grpc_status(web):
     proxied, _, post = web
-    proxied.inject("status", status=200, grpc_status=5)
+    proxied.inject("status NOT_FOUND")
     assert post() == (404, b"")
 
 
@@ -113,7 +97,7 @@ def test_a_hang_ends_at_its_limit(web):
 
 def test_a_delay_holds_the_request_back(web):
     proxied, _, post = web
-    proxied.inject("delay", seconds=0.3)
+    proxied.inject("delay 300ms")
     timer = clock.Deadline(0)
     assert post() == (200, b"hello")
     assert timer.spent >= 0.3
@@ -151,7 +135,7 @@ def test_a_server_that_speaks_first_hangs_and_a_half_closed_client_gets_its_answ
 
 def test_tls_is_named_by_its_server_name_and_gets_no_status(serve):
     proxied = serve(Greeter)
-    proxied.inject("status", status=503)
+    proxied.inject("status 503")
     hello = ssl.MemoryBIO()
     with suppress(ssl.SSLWantReadError):
         ssl.create_default_context().wrap_bio(
@@ -200,13 +184,13 @@ def rpc(proxy):
 
 
 @pytest.mark.parametrize(
-    ("status", "grpc_status", "code"),
-    [(503, 14, grpc.StatusCode.UNAVAILABLE), (200, 5, grpc.StatusCode.NOT_FOUND)],
+    ("status", "code"),
+    [("503", grpc.StatusCode.UNAVAILABLE), ("NOT_FOUND", grpc.StatusCode.NOT_FOUND)],
 )
-def test_grpc_gets_the_status_and_its_connection_stays_usable(rpc, status, grpc_status, code):
+def test_grpc_gets_the_status_and_its_connection_stays_usable(rpc, status, code):
     """The dropped messages exceed the connection's window, and their headers change the compression table."""
     proxied, call, handled = rpc
-    proxied.inject("status", status=status, grpc_status=grpc_status)
+    proxied.inject(f"status {status}")
     for number in range(60):
         with pytest.raises(grpc.RpcError) as caught:
             call(b"x" * 300_000, timeout=10, metadata=[("attempt", str(number))])
@@ -220,7 +204,7 @@ def test_grpc_gets_the_status_and_its_connection_stays_usable(rpc, status, grpc_
 
 def test_thousands_of_faulted_grpc_calls_share_one_connection(rpc):
     proxied, call, handled = rpc
-    proxied.inject("status", status=200, grpc_status=7)
+    proxied.inject("status PERMISSION_DENIED")
     for _ in range(21):
         futures = [call.future(b"lost", timeout=20) for _ in range(100)]
         assert {future.exception(20).code() for future in futures} == {
@@ -294,7 +278,7 @@ def test_a_grpc_call_hangs_until_its_deadline_and_never_reaches_the_handler(rpc)
 
 def test_a_grpc_call_is_delayed(rpc):
     proxied, call, _ = rpc
-    proxied.inject("delay", seconds=0.3)
+    proxied.inject("delay 300ms")
     timer = clock.Deadline(0)
     assert call(b"late", timeout=10) == b"late"
     assert timer.spent >= 0.3

@@ -11,7 +11,8 @@ import pytest
 
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.calls.agent import headers, http2
-from pytest_k8sha.faults.calls.fault import GRPC_STATUSES, CallFault
+from pytest_k8sha.faults.calls.agent.streams import Streams
+from pytest_k8sha.faults.calls.fault import GRPC_STATUSES
 
 PADDING = 1  # Node's PADDING_STRATEGY_ALIGNED
 
@@ -66,7 +67,7 @@ def peers(proxy):
 
 def test_a_request_without_a_body_gets_the_status_and_never_reaches_the_server(peers):
     proxied = peers.connect()
-    proxied.inject("status", status=503)
+    proxied.inject("status 503")
     for _ in range(3):
         assert peers.send(method="DELETE", path="/carts") == {"status": 503, "size": 0}
 
@@ -79,7 +80,7 @@ def test_a_request_without_a_body_gets_the_status_and_never_reaches_the_server(p
 def test_the_connection_survives_more_faulted_requests_than_the_server_allows_resets(peers):
     """nghttp2 allows a burst of 1,000 resets."""
     proxied = peers.connect()
-    proxied.inject("status", status=503)
+    proxied.inject("status 503")
     for _ in range(15):
         responses = peers.ask("send", requests=[{"method": "DELETE"}] * 100)
         assert responses == [{"status": 503, "size": 0}] * 100
@@ -105,7 +106,7 @@ def test_headers_arrive_intact_between_faults(peers, options):
     proxied = peers.connect(**options)
     tokens = [f"token-{number % 7}-" + "t" * 40 * (number % 7) for number in range(20)]
     for token in tokens:
-        proxied.inject("status", status=502)
+        proxied.inject("status 502")
         assert peers.send(token=token)["status"] == 502
 
         proxied.undo()
@@ -120,7 +121,7 @@ def test_a_status_is_valid_right_after_the_client_has_shrunk_its_table(peers):
     assert peers.send(token="kept")["token"] == "kept"
     peers.ask("settings", headerTableSize=100)
 
-    proxied.inject("status", status=503)
+    proxied.inject("status 503")
     assert peers.send(token="kept")["status"] == 503
     proxied.undo()
     assert peers.send(token="kept")["token"] == "kept"
@@ -139,7 +140,7 @@ def test_large_headers_bodies_trailers_and_pushes_work_during_and_after_a_fault(
     answer = {"status": 200, "token": request["token"], "size": 500_000}
     assert peers.send(**request) == answer
 
-    proxied.inject("status", status=500)
+    proxied.inject("status 500")
     assert peers.send(**request) == {"status": 500, "size": 0}
 
     proxied.undo()
@@ -181,8 +182,7 @@ def test_each_grpc_status_gives_an_http_client_an_error_status(peers):
     proxied = peers.connect()
     got = {}
     for name in GRPC_STATUSES:
-        status, grpc_status = CallFault.parse(f"web -> api status {name}").statuses
-        proxied.inject("status", status=status, grpc_status=grpc_status)
+        proxied.inject(f"status {name}")
         got[name] = peers.send()["status"]
 
     assert min(got.values()) >= 400
@@ -196,7 +196,7 @@ def test_curl_gets_the_status_on_a_new_connection(peers, size):
         pytest.skip("curl with HTTP/2 is not installed")
 
     proxied = peers.listen()
-    proxied.inject("status", status=429)
+    proxied.inject("status 429")
     command = [curl, "-q", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "-w", "%{http_code}"]
     command += ["--data-binary", "@-", "http://{}:{}/".format(*proxied.address)]
 
@@ -230,7 +230,7 @@ def test_a_fault_applies_to_the_requests_that_start_during_it_with_all_their_fra
         client.sendall(GREETING + request(1, b"/before", flags=0))
         proxied.expect("")
 
-        proxied.inject("status", status=503)
+        proxied.inject("status 503")
         client.sendall(
             request(3, b"/during", flags=0) + frame(http2.DATA, 1, b"body", http2.END_STREAM)
         )
@@ -245,7 +245,7 @@ def test_a_fault_applies_to_the_requests_that_start_during_it_with_all_their_fra
 
 def test_only_an_upload_of_a_known_size_is_read_before_it_gets_the_status(peers):
     proxied = peers.listen()
-    proxied.inject("status", status=503)
+    proxied.inject("status 503")
     length = (b"content-length", b"4")
 
     with (
@@ -283,3 +283,51 @@ def test_malformed_headers_reset_the_connection(peers, payload, flags):
         eventually(lambda: proxied.caller.calls)
         with pytest.raises(ConnectionResetError):
             client.makefile("rb").read()
+
+
+@pytest.mark.parametrize("options", [{}, {"paddingStrategy": PADDING}], ids=["default", "padding"])
+def test_held_uploads_neither_block_other_streams_nor_exceed_the_window(peers, options):
+    """Node's window for the whole connection is as small as that of one stream."""
+    proxied = peers.connect(**options)
+    proxied.inject("PUT hang")
+    upload = {"method": "PUT", "path": "/push", "size": 200_000}
+    peers.ask("start", requests=[{**upload, "token": token} for token in "abc"])
+    proxied.expect(*["hang"] * 3)
+    assert peers.send(method="POST", path="/quote", size=500_000)["size"] == 500_000
+    assert peers.received() == ["/quote"]
+
+    proxied.undo()
+    expected = [{"status": 200, "token": token, "size": 200_000} for token in "abc"]
+    assert peers.ask("finish") == expected
+    assert peers.send(method="POST", size=500_000)["size"] == 500_000
+
+
+@pytest.mark.parametrize(("action", "handled"), [("refuse", 1), ("drop-response", 2)])
+def test_one_of_two_concurrent_streams_is_reset(peers, action, handled):
+    proxied = peers.connect()
+    proxied.inject(f"call 1 {action}")
+    upload = {"method": "POST", "path": "/push", "token": "same", "size": 300_000}
+
+    assert peers.ask("send", requests=[upload] * 2) == [
+        {"error": "ERR_HTTP2_STREAM_ERROR", "size": 0},
+        {"status": 200, "token": "same", "size": 300_000},
+    ]
+    assert peers.received() == ["/push"] * handled
+
+
+def test_a_held_stream_is_refused_if_the_server_has_stopped_accepting_streams():
+    """Its id is below the last one that the server has accepted, so the client would wait forever."""
+    to_client = []
+    streams = Streams(to_client.append, lambda _: None)
+    decoder = headers.Decoder()
+    held = streams.open(1)
+    streams.hold(held)
+    streams.open(3)
+    for stream in (1, 3):
+        streams.from_client(decoder.decode(http2.Frame(request(stream, b"/"))))
+
+    goaway = frame(http2.GOAWAY, 0, (3).to_bytes(4) + bytes(4))
+    streams.from_server(headers.DecodedFrame(http2.Frame(goaway)))
+    streams.release(held)
+
+    assert b"".join(to_client) == goaway + http2.reset(1, http2.REFUSED_STREAM)
