@@ -154,6 +154,8 @@ class DrillReport:
         if self.explains_outage:
             rows = 2 * ROWS_BESIDE_CAUSES + 1 + 2 * CAUSE_ROWS
             used = len(self.objectives) + len(self.milestones) + 2 * max(len(self.causes), 1)
+            if self.causes and _lines(self.causes[0].remedy, _PAGE_COLUMNS) > 2:
+                used += 2  # the page gives a long remedy two more lines
 
         return _lines(self.drill.end.reason, _PAGE_COLUMNS) <= 3 + rows - used
 

@@ -27,7 +27,7 @@ def chromium() -> str:
         pytest.skip(str(error))
 
 
-@pytest.mark.parametrize("causes", [0, 9])
+@pytest.mark.parametrize("causes", [0, 2, 9])
 def test_the_longest_drill_has_two_pages_before_its_appendices(tmp_path: Path, causes: int) -> None:
     """Every list is longer than the pages show, and every text longer than its lines."""
     text = "The database 数据库 fails over. " * 30
@@ -40,7 +40,8 @@ def test_the_longest_drill_has_two_pages_before_its_appendices(tmp_path: Path, c
     result.objectives = {
         str(n): result.objectives["rto"].model_copy(update={"name": text}) for n in range(9)
     }
-    result.events = [event.model_copy(update={"text": text}) for event in result.events] * 5
+    longest = {"text": text, "after_removal": True}
+    result.events = [event.model_copy(update=longest) for event in result.events] * 5
     result.records *= 3
     findings = (Finding(subject="rto", text=text, owner=text),) * 9
     result.end = result.end.model_copy(

@@ -66,6 +66,14 @@ def test_each_file_has_a_digest_and_each_objective_a_source(tmp_path: Path) -> N
     assert sources == [("drill", "test.drill.yaml", 300), ("bia", "bia.yaml", 60)]
 
 
+def test_a_chart_includes_its_templates_but_not_its_repository(tmp_path: Path) -> None:
+    contents = {"chart/Chart.yaml": "name: a", "chart/templates/a.tpl": "{{ .Values.a }}"}
+    write(tmp_path, contents | {"chart/.git/HEAD": "ref: main"})
+    inputs = plan(tmp_path, READS % "chart").inputs or ()
+
+    assert {file.path for file in inputs if file.sha256} == set(contents)
+
+
 def test_a_kustomization_includes_its_bases_but_no_digest_of_a_secret(tmp_path: Path) -> None:
     contents = {
         "prod/kustomization.yaml": "resources: [../base]\nsecretGenerator: [{name: a, files: [a=login]}]",
