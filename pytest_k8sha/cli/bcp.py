@@ -37,6 +37,12 @@ _records = click.option(
     type=click.Path(path_type=Path),
     help="A record, or a folder with records at any depth (default: k8sha-out). Repeatable.",
 )
+_year = click.option(
+    "--year",
+    type=click.IntRange(1970, 9998),
+    metavar="YEAR",
+    help="The year to show (default: this one).",
+)
 
 
 def _load(
@@ -60,6 +66,8 @@ def _history(records: Sequence[Path], day: date, checks: set[str]) -> History:
 
     loaded = history.load(records, day, checks)
     damaged_records.warn(loaded.records)
+    for path, reason in loaded.unreadable.items():
+        console.note(one_line(f"warning: {path} is not used: {reason}"))
     return loaded
 
 
@@ -167,6 +175,7 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
 @_paths
 @_today
 @_records
+@_year
 @click.option(
     "--out",
     type=click.Path(path_type=Path, file_okay=False),
@@ -185,14 +194,17 @@ def render(
     records: tuple[Path, ...],
     out: Path,
     pdf: bool,
+    year: int | None = None,
 ) -> None:
     """Write the continuity plan, a runbook for each service, and the page of incidents and improvements.
 
     Each page is written as Markdown and as HTML, from the files and the measurements of the drills.
     """
+    from pytest_k8sha.disaster_recovery.continuity.period import Period
     from pytest_k8sha.reports.continuity import Binder
 
-    binder = Binder(*_load(paths, records, today))
+    period = Period.of_year(year) if year else None
+    binder = Binder(*_load(paths, records, today), period)
     documents = binder.documents(with_pdf=pdf)
     for name, content in documents.items():
         _write(out / name, content)
@@ -211,12 +223,7 @@ def render(
 @_paths
 @_today
 @_records
-@click.option(
-    "--year",
-    type=click.IntRange(1970, 9998),
-    metavar="YEAR",
-    help="The year to show (default: this one).",
-)
+@_year
 @click.option(
     "--ics",
     type=click.Path(path_type=Path, dir_okay=False),

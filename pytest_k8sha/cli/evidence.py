@@ -1,14 +1,25 @@
-"""``k8sha evidence``: signed evidence of a drill or a run."""
+"""``k8sha evidence``: signed evidence of a drill, a run or a period."""
 
 from __future__ import annotations
 
 from importlib.util import find_spec
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable
+from pytest_k8sha.core import clock, temporary
+from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, UsageError
+from pytest_k8sha.core.text import one_line
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.period import Period
+    from pytest_k8sha.reports.evidence.pack import Pack
+    from pytest_k8sha.reports.evidence.period_summary import Summary
+
+_MAX_LINES = 20
+"""How many irregularities, and how many omitted files, are printed. The pack lists all."""
 
 controls_option = click.option(
     "--controls",
@@ -50,7 +61,25 @@ def evidence() -> None:
     "--out",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The archive. Default: evidence.tar.gz or evidence-withheld.tar.gz next to the record.",
+    help="The archive. Default: evidence.tar.gz, evidence-withheld.tar.gz or evidence-PERIOD.tar.gz in FOLDER.",
+)
+@click.option(
+    "--period",
+    metavar="YEAR|FROM..TO",
+    help="Pack the drills and nights of a period, such as 2026 or 2025-10-01..2026-09-30.",
+)
+@click.option(
+    "--records",
+    multiple=True,
+    metavar="FOLDER|s3://BUCKET/PREFIX",
+    help="With --period: a store of nightly runs, or another folder of drills. Repeatable.",
+)
+@click.option(
+    "--plan",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="With --period: a continuity file, or their folder (default: the current folder). Repeatable.",
 )
 @click.option("--tsa", metavar="URL", help="An RFC 3161 authority that time-stamps the signature.")
 @click.option(
@@ -78,32 +107,63 @@ def pack(
     no_pdf: bool,
     controls_file: Path | None,
     as_json: bool,
+    period: str | None = None,
+    records: tuple[str, ...] = (),
+    plan: tuple[Path, ...] = (),
 ) -> None:
     """Pack and sign the record in FOLDER, with its attachments, its report and OSCAL documents.
+
+    With --period, pack the drills and nightly runs below FOLDER, with a summary and the continuity plan.
 
     The exit code is 0 when the pack was written, whatever the verdict.
     """
     require_extra()
+    from pytest_k8sha.disaster_recovery.continuity.period import Period
     from pytest_k8sha.reports import controls
-    from pytest_k8sha.reports.evidence.pack import make
+    from pytest_k8sha.reports.evidence import period_pack
+    from pytest_k8sha.reports.evidence.pack import check_arguments, make
     from pytest_k8sha.reports.evidence.signing import SigningKey
+
+    withheld = texts if withhold or texts else None
+    days = None if period is None else Period.parse(period)
+    if days is None:
+        _require_one_run(source, has_period_options=bool(records or plan))
+        name = "evidence" if withheld is None else "evidence-withheld"
+    elif withheld is None:
+        name = f"evidence-{days}".replace(" ", "-")
+    else:
+        raise UsageError(
+            "names cannot be withheld in the pack of a period",
+            remedy="omit --withhold and --withhold-text, or pack each drill by itself",
+        )
 
     signer = SigningKey(key)
     mapping = controls.load(controls_file)
-    withheld = texts if withhold or texts else None
-    name = "evidence.tar.gz" if withheld is None else "evidence-withheld.tar.gz"
     folder = source if source.is_dir() else source.parent
-    out = out or folder / name
+    out = out or folder / f"{name}.tar.gz"
+    check_arguments(out, tsa)
 
     try:
-        packed = make(
-            source, out, signer, mapping=mapping, withhold=withheld, with_pdf=not no_pdf, tsa=tsa
-        )
+        if days is None:
+            packed = make(
+                source,
+                out,
+                signer,
+                mapping=mapping,
+                withhold=withheld,
+                with_pdf=not no_pdf,
+                tsa=tsa,
+            )
+        else:
+            with temporary.folder() as downloads:
+                summary = _read_period(days, [str(source), *records], plan, downloads)
+                packed = period_pack.make(
+                    summary, out, signer, mapping=mapping, with_pdf=not no_pdf, tsa=tsa
+                )
     except ProgramUnavailable as error:
         remedy = "install Chromium, set K8SHA_CHROMIUM to its path, or pass --no-pdf"
         raise ProgramUnavailable(error.problem, value=error.value, remedy=remedy) from error
 
-    predicate = packed.predicate
     fingerprint = signer.public.fingerprint
     if as_json:
         console.dump(
@@ -111,24 +171,101 @@ def pack(
                 "pack": str(out.resolve()),
                 "key": fingerprint,
                 "files": packed.files,
-                "predicate": predicate,
+                "predicate": packed.predicate,
             }
         )
+    else:
+        _show(packed, fingerprint)
+
+
+def _require_one_run(source: Path, *, has_period_options: bool) -> None:
+    """Raises `UsageError` if the arguments make sense only with ``--period``."""
+    from pytest_k8sha.reports.labels import listed
+
+    option = f"--period {clock.wall().year}"
+    if has_period_options:
+        raise UsageError(
+            "--records and --plan need --period", remedy=f"add a period, such as {option}"
+        )
+    if not source.is_dir() or any(source.glob("record*.jsonl")):
         return
 
-    console.say(predicate["summary"])
-    for attachment, reason in predicate["omitted"].items():
-        console.say(f"omitted: {attachment}: {reason}")
+    below = sorted({str(path.parent) for path in source.rglob("record*.jsonl")})
+    if below:
+        raise UsageError(
+            f"{source} has no record of its own, but these folders do: {listed(below, 6)}",
+            remedy=f"name one of them, or pack a year with {option}",
+        )
 
-    if withheld is not None:
+
+def _read_period(
+    period: Period, locations: list[str], plan: tuple[Path, ...], downloads: Path
+) -> Summary:
+    """Reads the continuity files, the drills and the nights. Remote stores are copied into ``downloads``."""
+    from pytest_k8sha.disaster_recovery.continuity import files
+    from pytest_k8sha.reports.evidence import period_summary
+
+    opened = files.load(plan or [Path()], required=bool(plan))
+    folders = []
+    for number, location in enumerate(locations):
+        if "://" in location:
+            folders.append(_download(location, downloads / str(number)))
+        else:
+            folders.append(Path(location))
+    return period_summary.load(period, opened, folders, clock.wall().date())
+
+
+def _download(location: str, folder: Path) -> Path:
+    """Copies the records and SARIF reports of a remote store's nights into a folder, and returns the folder."""
+    from pytest_k8sha.reports.evidence.nights import SARIF
+    from pytest_k8sha.reports.nightly.history import record_keys
+    from pytest_k8sha.reports.nightly.store import FolderStore, open_store
+
+    store = open_store(location)
+    notes: list[str] = []
+    nights = record_keys(store, notes)
+    if not any(nights.values()):
+        raise UsageError(
+            "the store has no night", value=location, remedy="name the --records of `k8sha nightly`"
+        )
+    for note in notes:
+        console.note(f"note: {note}")
+
+    copy = FolderStore(folder)
+    for night, keys in nights.items():
+        for key in [*keys, f"nights/{night}/{SARIF}"]:
+            content = store.get(key)
+            if content is not None:
+                copy.put(key, content)
+    return folder
+
+
+def _show(packed: Pack, fingerprint: str) -> None:
+    """Prints what the pack attests, what it lacks, and where it is."""
+    from pytest_k8sha.reports.evidence.archive import signed_count
+
+    predicate = packed.predicate
+    console.say(predicate["summary"])
+
+    irregularities = [f"- {text}" for text in predicate.get("irregularities", ())]
+    omitted = [f"omitted: {name}: {reason}" for name, reason in predicate["omitted"].items()]
+    for lines in (irregularities, omitted):
+        for line in lines[:_MAX_LINES]:
+            console.say(one_line(line))
+        if len(lines) > _MAX_LINES:
+            console.say(f"and {len(lines) - _MAX_LINES:,} more, which the pack lists")
+
+    if predicate["withheld"] is not None:
         counts = [f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items())]
         summary = ", ".join(counts) or "nothing"
         console.say(
             f"withheld ({summary}); review the pack before sharing it: free text may contain other names"
         )
 
-    stamped = ", time-stamped" if tsa else ""
-    console.say(f"pack: {out.resolve()} ({len(packed.files)} files{stamped})")
+    stamped = ", time-stamped" if predicate["timestamped"] else ""
+    console.say(
+        f"pack: {packed.path.resolve()} ({signed_count(packed.files)} signed files{stamped})"
+    )
     console.say(f"key: {fingerprint}")
     console.say("Give the auditor the public key or this fingerprint separately from the pack.")
 

@@ -20,9 +20,15 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.disaster_recovery.continuity import calendar, proof, readiness, review
+from pytest_k8sha.disaster_recovery.continuity import calendar, proof, readiness, review, weaknesses
 from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
-from pytest_k8sha.disaster_recovery.continuity.history import History, outcome
+from pytest_k8sha.disaster_recovery.continuity.history import (
+    History,
+    is_test_cluster,
+    on_cluster_in_use,
+    outcome,
+    remarks,
+)
 from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS, Incident
 from pytest_k8sha.reports import labels, pdf
 
@@ -32,24 +38,51 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Objective
     from pytest_k8sha.disaster_recovery.continuity.files import Files
     from pytest_k8sha.disaster_recovery.continuity.improvements import Improvement
+    from pytest_k8sha.disaster_recovery.continuity.period import Period
 
 TEMPLATES = Path(__file__).parent / "templates" / "continuity"
 
 _PRIORITIES = ("critical", "high", "medium", "low", None)
+_NOT_PASSED = {
+    Verdict.FAILED: "failed",
+    Verdict.INCONCLUSIVE: "inconclusive",
+    Verdict.NOT_EVALUATED: "not measured",
+}
 _MARKUP = re.compile(r"[\\`*_\[\]<>|&~#$]|^[-+=]")
 """The characters that Markdown could take as markup."""
 
 
 class Binder:
-    """The pages of a team's files and records as of a day."""
+    """The pages of a team's files and records as of a day.
 
-    def __init__(self, files: Files, history: History, today: date) -> None:
+    With a ``period``, they list its drills, and show the state at its end if it has ended.
+    """
+
+    def __init__(
+        self, files: Files, history: History, today: date, period: Period | None = None
+    ) -> None:
+        self.written = today
+        self.period = period
+        improvements = files.improvements
+        if period:
+            self.occurrences = calendar.in_period(files.drills, history.drills, today, period)
+            today = min(today, period.last)
+            history = history.until(today)
+            improvements = weaknesses.as_of(improvements, today)
+        else:
+            self.occurrences = calendar.occurrences(files.drills, history.drills, today)
+
         self.files = files
         self.history = history
         self.today = today
         self.services = readiness.of(files, history.drills, today)
+        self.weaknesses = weaknesses.of(improvements, history)
+
+        # A finding stays in the plan even if no file has an improvement for it.
+        unfinished = [entry.improvement for entry in self.weaknesses if entry.state == "open"]
+        untracked = [entry for entry in unfinished if not entry.id]
         self.improvements = sorted(
-            files.improvements,
+            [*improvements, *untracked],
             key=lambda entry: (
                 entry.finished,
                 not entry.overdue(today),
@@ -68,30 +101,32 @@ class Binder:
 
     @property
     def headline(self) -> str:
-        """A summary of how many services met their objectives, and of how many improvements are open."""
-        counts = Counter(entry.verdict for entry in self.services)
-        rest = {
-            Verdict.FAILED: "failed",
-            Verdict.INCONCLUSIVE: "inconclusive",
-            Verdict.NOT_EVALUATED: "not measured",
-        }
-        parts = [
-            f"{counts[Verdict.PASSED]} of {labels.plural(len(self.services), 'service')} met RTO and RPO in drills"
-        ]
-        parts += [
-            f"{counts[verdict]} {label}" for verdict, label in rest.items() if counts[verdict]
-        ]
-        measured = [(entry.worst("rto")[0], entry.worst("rpo")[0]) for entry in self.services]
-        rto_only = measured.count((Verdict.PASSED, Verdict.NOT_EVALUATED))
-        if rto_only:
-            parts[-1] += f"; {rto_only} met the RTO, and no drill measured the RPO"
+        """A summary of the services, the drills, the improvements and the damaged records."""
+        sentences = [services_headline(self.services)]
+        if self.occurrences:
+            overdue = sum(entry.status == "overdue" for entry in self.occurrences)
+            sentences.append(f"{labels.plural(overdue, 'drill')} overdue.")
 
         unfinished = self.open_improvements()
-        overdue = sum(entry.overdue(self.today) for entry in unfinished)
-        services = ", ".join(parts) if self.services else "No BIA file was read"
-        return (
-            f"{services}. {labels.plural(len(unfinished), 'open improvement')}, {overdue} overdue."
-        )
+        late = sum(entry.overdue(self.today) for entry in unfinished)
+        of_them = f", {late} of them overdue" if late else ""
+        sentences.append(f"{labels.plural(len(unfinished), 'open improvement')}{of_them}.")
+
+        unproved = [entry for entry in self.improvements if self.doubt(entry)]
+        if unproved:
+            sentences.append(f"{labels.plural(len(unproved), 'completed improvement')} not proved.")
+        if self.history.damaged:
+            sentences.append(
+                f"{labels.plural(len(self.history.damaged), 'record')} damaged or missing."
+            )
+        return " ".join(sentences)
+
+    def doubt(self, improvement: Improvement) -> str:
+        """Returns why the records do not prove a completed improvement. Empty for any other."""
+        weakness = next(entry for entry in self.weaknesses if entry.improvement is improvement)
+        if improvement.status != "completed":
+            return ""
+        return weakness.note or proof.doubt(improvement, self.history)
 
     def documents(self, *, with_pdf: bool = False) -> dict[str, str | bytes]:
         """Returns the content of each file by its name. Raises `EnvironmentFailure` when the PDF cannot be made."""
@@ -183,18 +218,47 @@ class Binder:
             clusters=_clusters,
             recovery_steps=readiness.recovery_steps,
             redacted=lambda data: redactor.redact(plain(data)),
-            doubt=lambda improvement: proof.doubt(improvement, self.history),
+            doubt=self.doubt,
+            remarks=remarks,
         )
 
-        occurrences = calendar.occurrences(self.files.drills, self.history.drills, self.today)
         gaps = [
             *review.contradictions(self.files, self.today, self.history.drills),
             *review.unknown_recoveries(self.files),
         ]
         environment.globals.update(
-            binder=self, today=self.today, spans=SPANS, occurrences=occurrences, gaps=gaps
+            binder=self, today=self.today, spans=SPANS, occurrences=self.occurrences, gaps=gaps
         )
         return environment
+
+
+def services_headline(services: list[readiness.Readiness]) -> str:
+    """Says how many services met their objectives, and whether that was shown on clusters in use."""
+    if not services:
+        return "No BIA file was read."
+
+    passed = [entry for entry in services if entry.verdict is Verdict.PASSED]
+    runs = [run for entry in services for run in entry.current]
+    has_run_in_use = any(run.intact and on_cluster_in_use(run) for run in runs)
+
+    text = f"{len(passed)} of {labels.plural(len(services), 'service')} met RTO and RPO in drills"
+    rehearsed = sum(not entry.is_measured_in_use for entry in passed)
+    if rehearsed and has_run_in_use:
+        text += f" ({rehearsed} of them not on a cluster in use)"
+
+    counts = Counter(entry.verdict for entry in services)
+    for verdict, label in _NOT_PASSED.items():
+        if counts[verdict]:
+            text += f", {counts[verdict]} {label}"
+
+    measured = [(entry.worst("rto")[0], entry.worst("rpo")[0]) for entry in services]
+    rto_only = measured.count((Verdict.PASSED, Verdict.NOT_EVALUATED))
+    if rto_only:
+        text += f"; {rto_only} met the RTO, and no drill measured the RPO"
+
+    if runs and not has_run_in_use:
+        return f"{text}. No result is from a cluster in use."
+    return f"{text}."
 
 
 def _limit(seconds: float | None) -> str:
@@ -217,7 +281,7 @@ def _text(value: Any) -> str:
 def _clusters(run: DrillResult) -> list[str]:
     """Labels test clusters, so that a rehearsal is not mistaken for a production drill."""
     return [
-        f"{name} (test cluster)" if run.clusters.get(name, {}).get("made") else name
+        f"{name} (test cluster)" if is_test_cluster(run.clusters.get(name, {})) else name
         for name in run.plan.clusters
     ]
 

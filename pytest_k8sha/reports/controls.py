@@ -17,6 +17,12 @@ if TYPE_CHECKING:
 
 BUNDLED = Path(__file__).with_name("controls.yaml")
 
+_EARLIER_ORIGIN = (
+    "The mapping that ships with pytest-k8sha is model-labelled, from general knowledge of the sources. "
+    "It was not compared with their text."
+)
+"""The ``origin`` in copies of the bundled mapping of earlier releases."""
+
 StepKind = Literal[
     "experiment",
     "apply",
@@ -82,7 +88,13 @@ class ControlMapping(Part):
 
 def load(path: Path | None = None) -> ControlMapping:
     """Reads a mapping file, by default the bundled one. Raises `FileProblems`."""
-    return models.load(path or BUNDLED, ControlMapping, further=_mistakes)
+    mapping = models.load(path or BUNDLED, ControlMapping, further=_mistakes)
+
+    # The bundled text warns that no person has reviewed the mapping, which a confirmation makes untrue.
+    if path and mapping.confirmed_by and mapping.origin in {load().origin, _EARLIER_ORIGIN}:
+        origin = "The confirmed mapping is based on the proposal that ships with pytest-k8sha."
+        return mapping.model_copy(update={"origin": origin})
+    return mapping
 
 
 def _mistakes(mapping: ControlMapping) -> Iterator[tuple[tuple[str | int, ...], str]]:

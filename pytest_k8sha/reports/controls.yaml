@@ -3,9 +3,10 @@
 confirmed_by:
 confirmed_on:
 
+# How the mapping was derived. Reports print this text. After a confirmation, they do so only if you have changed it.
 origin: >-
-  The mapping that ships with pytest-k8sha is model-labelled, from general knowledge of the sources.
-  It was not compared with their text.
+  An AI language model proposed this mapping, and no person has reviewed it. The entry for NIS2 follows the wording of
+  the directive. The other entries were not compared with the text of their sources.
 
 # The URL of your OSCAL system security plan, which the assessment plan then imports.
 system_security_plan:
@@ -16,6 +17,7 @@ frameworks:
   DORA: Regulation (EU) 2022/2554, by article
   ISO-22301: ISO 22301:2019, by clause
   ISO-27001: ISO/IEC 27001:2022, Annex A
+  NIS2: Directive (EU) 2022/2555, by article
   NIST-800-34: NIST SP 800-34 Rev. 1
   NIST-800-53r5: NIST SP 800-53 Rev. 5
   PCI-4: PCI DSS v4
@@ -33,6 +35,7 @@ controls:
   - {id: "NIST-800-53r5:CP-9", topic: Backups, steps: [restore]}
   - {id: "NIST-800-53r5:CP-10", topic: Recovery of the system, steps: [restore, switch]}
   - {id: "PCI-4:12.10", topic: Incident response}
+  - {id: "NIS2:21(2)(c)", topic: "Business continuity, such as backup management and disaster recovery, and crisis management"}
   - {id: "DORA:11", topic: Response and recovery}
   - {id: "DORA:12", topic: Backup and restoration, steps: [restore]}
   - {id: "DORA:25", topic: Testing of ICT systems, steps: [experiment, restore, switch, verify]}

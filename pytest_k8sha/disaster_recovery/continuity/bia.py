@@ -13,6 +13,7 @@ from pytest_k8sha.disaster_recovery.continuity import documents
 from pytest_k8sha.disaster_recovery.continuity.entries import (
     NO_UNIT,
     SPELLINGS,
+    Date,
     Entry,
     Length,
     Level,
@@ -68,6 +69,12 @@ class Service(Entry):
         default=None, description="how it recovers; default: see recovery_strategies"
     )
     workloads: list[str] = Field(default_factory=list, description=_WORKLOADS)
+    objectives_set_by: str = Field(
+        default="", description="who set its RTO and RPO; default: as for the file"
+    )
+    objectives_set_on: Date | None = Field(
+        default=None, description="the day on which they were set"
+    )
 
 
 class Resource(Entry):
@@ -112,6 +119,12 @@ class Bia(Entry):
     recovery_strategies: Annotated[
         dict[str, Strategy] | list[Scenario], WrapValidator(_by_form)
     ] = Field(default_factory=dict, description="strategy by service, or a list of scenarios")
+    objectives_set_by: str = Field(
+        default="", description="who set the RTO and RPO of the services"
+    )
+    objectives_set_on: Date | None = Field(
+        default=None, description="the day on which they were set"
+    )
 
     @property
     def scenarios(self) -> list[Scenario]:
@@ -129,6 +142,15 @@ class Bia(Entry):
         """Returns how a service recovers: its own strategy, or else its entry in ``recovery_strategies``."""
         by_service = self.recovery_strategies if isinstance(self.recovery_strategies, dict) else {}
         return service.strategy or by_service.get(service.name)
+
+    def set_by(self, service: Service) -> str:
+        """Returns who set the objectives of a service and when. Empty if the file names nobody."""
+        name = service.objectives_set_by or self.objectives_set_by
+        day = service.objectives_set_on
+        # The date of the file is not that of another person's decision.
+        if not service.objectives_set_by:
+            day = day or self.objectives_set_on
+        return f"{name}, {day}" if name and day else name
 
     def named(self, name: str) -> Service:
         return next(service for service in self.services if service.name == name)

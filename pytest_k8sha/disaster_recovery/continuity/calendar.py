@@ -14,6 +14,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.disaster_recovery.continuity.entries import duration_text, plain_text
 from pytest_k8sha.disaster_recovery.continuity.history import carried_out, outcome
+from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.disaster_recovery.continuity.schedule import PlannedDrill
 
 if TYPE_CHECKING:
@@ -55,9 +56,9 @@ class Occurrence:
 
     @property
     def result(self) -> str:
-        """The outcomes of the last three runs, newest first."""
+        """The outcomes of the last three runs, in the order in which they ran."""
         earlier = [f"{len(self.runs) - 3} earlier"] if len(self.runs) > 3 else []
-        return "; ".join([*map(outcome, reversed(self.runs[-3:])), *earlier])
+        return ", then ".join([*earlier, *map(outcome, self.runs[-3:])])
 
     @property
     def services(self) -> list[str]:
@@ -69,6 +70,7 @@ class Occurrence:
                 "id": run.id,
                 "started": run.started.isoformat(),
                 "verdict": run.verdict,
+                "recorded_afterwards": run.recorded_afterwards is not None,
                 "record": run.records[-1].path,
             }
             for run in self.runs
@@ -92,6 +94,22 @@ def occurrences(
 ) -> list[Occurrence]:
     """Returns the drills of a year, by date. Defaults to the current year, plus the drills of adjacent years that are
     due or recently overdue."""
+    if year:
+        return in_period(schedule, runs, today, Period.of_year(year))
+    return [entry for entry in _matched(schedule, runs, today) if _is_current(entry, today)]
+
+
+def in_period(
+    schedule: Iterable[PlannedDrill], runs: Sequence[DrillResult], today: date, period: Period
+) -> list[Occurrence]:
+    """Returns the drills whose date is in a period, by date."""
+    return [entry for entry in _matched(schedule, runs, today) if entry.drill.date in period]
+
+
+def _matched(
+    schedule: Iterable[PlannedDrill], runs: Sequence[DrillResult], today: date
+) -> list[Occurrence]:
+    """Returns the planned and the unscheduled drills of all years with their runs, by date."""
     planned = [Occurrence(drill, today) for drill in schedule]
     unscheduled: dict[tuple[str, int], Occurrence] = {}
     for run in runs:
@@ -109,10 +127,7 @@ def occurrences(
         if next_date and next_date > run.started.date() + EARLY and not _is_upcoming(planned, run):
             planned.append(Occurrence(_as_planned(run, next_date), today))
 
-    by_date = sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
-    if year:
-        return [entry for entry in by_date if entry.drill.date.year == year]
-    return [entry for entry in by_date if _is_current(entry, today)]
+    return sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
 
 
 def _nearest(planned: list[Occurrence], run: DrillResult) -> Occurrence | None:

@@ -442,10 +442,13 @@ def load(*paths: Path) -> list[DrillResult]:
     return results(hash_chain.read(file) for path in paths for file in hash_chain.files(path))
 
 
-def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
+def results(
+    records: Iterable[hash_chain.RecordFile], errors: dict[Path, UsageError] | None = None
+) -> list[DrillResult]:
     """Returns the drills in the records, oldest first. Duplicate lines count once.
 
-    Raises `UsageError` for a drill line that is malformed or of a newer version.
+    Raises `UsageError` for a drill line that is malformed or of a newer version. With ``errors``, such a line is
+    skipped instead, and the first error of each record is stored there.
     """
     drills: dict[str, DrillResult] = {}
     hashes: set[str] = set()
@@ -461,7 +464,12 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
 
             hashes.add(line["hash"])
             if line["kind"] in _ENTRIES:
-                drill = _add(drills, record, line)
+                try:
+                    drill = _add(drills, record, line)
+                except UsageError as error:
+                    if errors is None:
+                        raise
+                    errors.setdefault(record.path, error)
             elif line["kind"] == "run.start" or drill is None or drill.ended:
                 drill = None
             elif line["kind"] == "cluster":

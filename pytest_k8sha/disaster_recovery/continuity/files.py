@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import FileProblem, FileProblems
@@ -62,6 +62,16 @@ class Files:
     logs: list[Opened[Log]] = field(default_factory=list)
 
     @property
+    def all_documents(self) -> list[Document]:
+        every: list[Opened[Any]] = [
+            *self.impact_analyses,
+            *self.schedules,
+            *self.trackings,
+            *self.logs,
+        ]
+        return [opened.document for opened in every]
+
+    @property
     def drills(self) -> list[schedule.PlannedDrill]:
         return [drill for opened in self.schedules for _, drill in opened.content.drills()]
 
@@ -106,9 +116,9 @@ class Files:
         return True
 
 
-def load(paths: Iterable[Path]) -> Files:
+def load(paths: Iterable[Path], *, required: bool = True) -> Files:
     """Reads the named files, and the business continuity files in folders. Raises `FileProblems` with the errors of all
-    files, and for a path without any such file."""
+    files, and for a path without any such file if one is ``required``."""
     problems: list[FileProblem] = []
     files = Files()
     loaded: set[Path] = set()
@@ -146,7 +156,7 @@ def load(paths: Iterable[Path]) -> Files:
                     problems += error.problems
                     recognised = True
 
-        if not recognised and path.exists():
+        if required and not recognised and path.exists():
             problems.append(
                 FileProblem(str(path), 0, "", f"has none of the keys {', '.join(KEYS)}")
             )

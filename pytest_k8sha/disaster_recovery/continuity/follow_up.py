@@ -135,7 +135,7 @@ class _Tracker:
         with edited(document) as data:
             if not data["improvements"]:
                 data["improvements"].fa.set_block_style()
-            data["improvements"].append(_quoted({"id": id_, **_improvement(drill, finding)}))
+            data["improvements"].append(_quoted({"id": id_, **improvement_for(drill, finding)}))
 
         self._reload()
         self.lines[id_] = f"opened {id_} in {document.path}: {finding.title or finding.text}"
@@ -207,7 +207,7 @@ class _Tracker:
         return f"IMP-{year}-{max((int(match[1]) for match in matches if match), default=0) + 1:03}"
 
 
-def _improvement(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
+def improvement_for(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
     """Returns the improvement for a finding."""
     description = finding.remedy
     if finding.title:

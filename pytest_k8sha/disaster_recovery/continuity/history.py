@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity import drill_record
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from datetime import date
 
 DEFAULT = Path("k8sha-out")
+_DRILL_FILE = "drill.yaml"
+"""The copy of its file that a drill leaves next to its record."""
 
 
 @dataclass(frozen=True)
@@ -24,11 +27,34 @@ class History:
     """A set of records."""
 
     records: Sequence[hash_chain.RecordFile] = field(default_factory=list)
+    unreadable: Mapping[Path, str] = field(default_factory=dict)
+    """The records of drills that are missing or cannot be read at all, with the reason."""
 
     @cached_property
     def drills(self) -> list[drill_record.DrillResult]:
         """The drills in the records, oldest first."""
-        return drill_record.results(self.records)
+        return drill_record.results(self.records, errors={})
+
+    @property
+    def damaged(self) -> dict[Path, str]:
+        """The records that were changed, are missing or cannot be read, with the reason."""
+        changed = {
+            record.path: str(record.problems[0]) for record in self.records if not record.intact
+        }
+        return {**changed, **self.unreadable}
+
+    def until(self, day: date) -> History:
+        """Returns the records up to a day. A tabletop counts from the day on which it was held."""
+        drills = [drill for drill in self.drills if drill.started.date() <= day]
+        held = {drill.records[0].path for drill in drills}
+
+        records = []
+        for record in self.records:
+            # The time of the first line may be what is damaged.
+            earliest = min(line["time"] for line in record.lines)
+            if record.path in held or earliest[:10] <= str(day):
+                records.append(record)
+        return History(records, self.unreadable)
 
     def at_heads(self, heads: Collection[str]) -> History:
         """Returns the records truncated at these head hashes."""
@@ -47,20 +73,61 @@ def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> Hist
     default ``k8sha-out``. Raises `UsageError`."""
     markers = [b'"kind":"drill.', *(f'"check":{json.dumps(check)}'.encode() for check in checks)]
     files: set[Path] = set()
+    unreadable: dict[Path, str] = {}
     for path in paths or filter(Path.is_dir, [DEFAULT]):
         if path.is_dir():
-            files.update(file for file in path.rglob("record*.jsonl") if _mentions(file, markers))
+            files.update(
+                file for file in path.rglob("record*.jsonl") if _is_relevant(file, markers)
+            )
+            unreadable.update(
+                dict.fromkeys(_missing(path), "the folder has a drill's files, but no record")
+            )
         else:
             files.update(hash_chain.files(path))
 
-    records = [record for record in map(hash_chain.read, sorted(files)) if record.lines]
+    records = _read(sorted(files), unreadable)
     originals = {record.lines[0]["time"] for record in records if not _withheld(record)}
     records = [
         record
         for record in records
         if not (_withheld(record) and record.lines[0]["time"] in originals)
     ]
-    return History([record for record in records if record.lines[0]["time"][:10] <= str(today)])
+    return History(records, unreadable).until(today)
+
+
+def _read(paths: Iterable[Path], unreadable: dict[Path, str]) -> list[hash_chain.RecordFile]:
+    """Returns the records that can be read at least in part, and adds the others to ``unreadable``."""
+    records = {}
+    for path in paths:
+        try:
+            record = hash_chain.read(path)
+        except UsageError as error:
+            unreadable[path] = error.problem
+            continue
+
+        if record.lines:
+            records[path] = record
+        else:
+            unreadable[path] = "it has no complete line"
+
+    # A changed record never passes. An intact one could pass without its unreadable line, so it is not used.
+    errors: dict[Path, UsageError] = {}
+    drill_record.results(records.values(), errors)
+    for path, cause in errors.items():
+        if records[path].intact:
+            unreadable[path] = str(cause)
+            del records[path]
+    return list(records.values())
+
+
+def _missing(folder: Path) -> list[Path]:
+    """Returns the records that are missing from the folders of drills."""
+    missing = []
+    for copy in sorted(folder.rglob(_DRILL_FILE)):
+        # An unpacked evidence pack keeps the copy apart from its record.
+        if copy.parent.name != "attachments" and not any(copy.parent.glob("record*.jsonl")):
+            missing.append(copy.with_name("record.jsonl"))
+    return missing
 
 
 def _withheld(record: hash_chain.RecordFile) -> bool:
@@ -69,9 +136,15 @@ def _withheld(record: hash_chain.RecordFile) -> bool:
     return "withheld" in record.lines[-1]["data"]
 
 
-def _mentions(path: Path, markers: Sequence[bytes]) -> bool:
-    """Searches the raw lines for the markers, to avoid parsing a year of nightly records."""
-    return any(marker in line for line in hash_chain.raw_lines(path) for marker in markers)
+def _is_relevant(path: Path, markers: Sequence[bytes]) -> bool:
+    """Whether a record may have a drill or a check. Searches the raw lines, to avoid parsing a year of nights."""
+    if path.with_name(_DRILL_FILE).exists():
+        return True
+
+    try:
+        return any(marker in line for line in hash_chain.raw_lines(path) for marker in markers)
+    except UsageError:
+        return True  # so that it is named as unreadable
 
 
 def carried_out(drill: drill_record.DrillResult) -> bool:
@@ -87,10 +160,48 @@ def cluster_uids(drill: drill_record.DrillResult) -> frozenset[str]:
     return frozenset(str(facts["uid"]) for facts in existing if facts.get("uid"))
 
 
+def is_test_cluster(facts: Mapping[str, Any]) -> bool:
+    """Whether the ``cluster`` line of a record describes a cluster that k8sha created, or a copy."""
+    return bool(facts.get("made")) or facts.get("provider") in ("local", "kind", "twin")
+
+
+def on_test_cluster(drill: drill_record.DrillResult) -> bool:
+    """Whether any cluster of the drill was a test cluster."""
+    return any(map(is_test_cluster, drill.clusters.values()))
+
+
+def on_cluster_in_use(drill: drill_record.DrillResult) -> bool:
+    """Whether the drill ran only on clusters that k8sha did not create. A tabletop runs on none."""
+    if drill.plan.type == "tabletop" or on_test_cluster(drill):
+        return False
+    return bool(cluster_uids(drill))
+
+
+def remarks(drill: drill_record.DrillResult) -> list[str]:
+    """Returns what qualifies the verdict of a run, such as ``aborted``."""
+    if not drill.intact:
+        return ["its record was changed"]
+
+    texts: list[str] = []
+    if drill.end.status != "completed":
+        texts.append(drill.end.status)
+    if drill.verdict is Verdict.PASSED and drill.end.findings:
+        count = len(drill.end.findings)
+        texts.append("1 finding" if count == 1 else f"{count} findings")
+    if drill.recorded_afterwards:
+        texts.append(f"recorded afterwards, on {drill.recorded_afterwards.date()}")
+    return texts
+
+
 def outcome(drill: drill_record.DrillResult) -> str:
     """Returns a summary such as ``passed on 2026-03-10`` or ``inconclusive (aborted) on 2026-03-10``."""
-    status = drill.end.status if drill.intact else "its record was changed"
-    return f"{drill.verdict}{'' if status == 'completed' else f' ({status})'} on {drill.started.date()}"
+    day = drill.started.date()
+    details = "; ".join(remarks(drill))
+    if not details:
+        return f"{drill.verdict} on {day}"
+    if drill.verdict is Verdict.PASSED:
+        return f"passed on {day} ({details})"
+    return f"{drill.verdict} ({details}) on {day}"
 
 
 def against(objective: drill_record.Objective | None, limit: float) -> Verdict:

@@ -16,7 +16,12 @@ from pytest_k8sha.core import limits, yaml_io
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.yaml_io.encoding import decoded
-from pytest_k8sha.disaster_recovery.continuity.history import against, carried_out, cluster_uids
+from pytest_k8sha.disaster_recovery.continuity.history import (
+    against,
+    carried_out,
+    cluster_uids,
+    on_cluster_in_use,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.continuity.bia import Bia, Service
@@ -72,17 +77,31 @@ class Readiness:
             return Verdict.INCONCLUSIVE
         return verdict
 
-    def worst(self, name: str) -> tuple[Verdict, Objective | None]:
-        """Returns the worst current measurement of ``rto`` or ``rpo``."""
-        results = [
-            (self.judged(run, name), run.objectives[name])
-            for run in self.current
-            if name in run.objectives
+    def worst_run(self, name: str) -> DrillResult | None:
+        """Returns the current run with the worst ``rto`` or ``rpo``. A tabletop measures neither."""
+
+        def rank(run: DrillResult) -> tuple[int, float]:
+            objective = run.objectives[name]
+            return _WORST_FIRST.index(self.judged(run, name)), -(objective.hi or objective.lo or 0)
+
+        runs = [
+            run for run in self.current if name in run.objectives and run.plan.type != "tabletop"
         ]
-        results.sort(
-            key=lambda result: (_WORST_FIRST.index(result[0]), -(result[1].hi or result[1].lo or 0))
-        )
-        return results[0] if results else (Verdict.NOT_EVALUATED, None)
+        return min(runs, key=rank, default=None)
+
+    def worst(self, name: str) -> tuple[Verdict, Objective | None]:
+        """Returns the worst current measurement of ``rto`` or ``rpo``. A changed record has none."""
+        run = self.worst_run(name)
+        if run is None:
+            return Verdict.NOT_EVALUATED, None
+        return self.judged(run, name), run.objectives[name] if run.intact else None
+
+    @property
+    def is_measured_in_use(self) -> bool:
+        """Whether both objectives were measured on clusters in use."""
+        runs = [run for run in self.current if run.intact and on_cluster_in_use(run)]
+        measured = {name for run in runs for name in run.objectives}
+        return measured >= {"rto", "rpo"}
 
     @property
     def verdict(self) -> Verdict:

@@ -6,7 +6,7 @@ import io
 import lzma
 import tarfile
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from hashlib import sha256
 from pathlib import Path
 
@@ -33,6 +33,11 @@ class Damaged(UsageError):
 def digests(files: Mapping[str, bytes]) -> dict[str, str]:
     """Returns the SHA-256 of each file, sorted by name."""
     return {name: sha256(content).hexdigest() for name, content in sorted(files.items())}
+
+
+def signed_count(names: Iterable[str]) -> int:
+    """Counts the files that ``SHA256SUMS`` lists: all but itself, its signature and the time stamp."""
+    return len(set(names) - {SUMS, SIGNATURE, TIMESTAMP})
 
 
 def safe_name(name: str) -> bool:

@@ -44,8 +44,8 @@ Type the indented commands in this folder. They need sha256sum and OpenSSL 3.
 
     sha256sum --check --strict SHA256SUMS
 {timestamp}
-Then read the report. The head and length that it names are "hash" and "seq"
-plus 1 of the record's last line.
+Then open report.html. The head and length that it names for a record are
+"hash" and "seq" plus 1 of that record's last line.
 
 With pytest-k8sha, `k8sha verify . --key SIGNER.pem` does all of this, and also
 checks the hash chain and the in-toto Statement in statement.dsse.json.
@@ -83,16 +83,7 @@ def make(
     tsa: str | None = None,
 ) -> Pack:
     """Writes the pack of a drill or run to ``out``. On `UsageError` or `EnvironmentFailure`, nothing is written."""
-    if not out.name.endswith(".tar.gz") or not archive.safe_name(out.name.removesuffix(".tar.gz")):
-        raise UsageError("a pack is named NAME.tar.gz", value=str(out))
-    if out.exists():
-        raise UsageError(
-            "the pack already exists",
-            value=str(out),
-            remedy="remove it, or name another file with -o",
-        )
-    if tsa is not None:
-        http_request.checked(tsa)
+    check_arguments(out, tsa)
 
     mapping = mapping or controls.load()
     inputs = sources.collect(source, withhold=withhold)
@@ -116,14 +107,7 @@ def make(
     if with_pdf:
         files["report.pdf"] = pdf.render(page if drill else html.render_summary(model))
 
-    for name, document in oscal.documents(model, drill, mapping, archive.digests(files)).items():
-        files[name] = json.dumps(document, indent=1, ensure_ascii=False).encode()
-
-    files[archive.PUBLIC_KEY] = key.public.pem
-    command = key.public.openssl_command(archive.SIGNATURE, archive.SUMS)
-    files["VERIFY.txt"] = _INSTRUCTIONS.format(
-        verify=command, timestamp=_TIMESTAMP if tsa else ""
-    ).encode()
+    files |= oscal_files(model, drill, mapping, files)
 
     predicate = {
         **_outcome(model, drill),
@@ -132,6 +116,49 @@ def make(
         ],
         "omitted": inputs.omitted,
         "withheld": dict(inputs.pseudonyms.counts) if inputs.pseudonyms else None,
+    }
+    return sign_and_write(files, predicate, out, key, tsa)
+
+
+def check_arguments(out: Path, tsa: str | None) -> None:
+    """Raises `UsageError` if the archive exists, or if its name or the authority's URL is invalid."""
+    if not out.name.endswith(".tar.gz") or not archive.safe_name(out.name.removesuffix(".tar.gz")):
+        raise UsageError("a pack is named NAME.tar.gz", value=str(out))
+    if out.exists():
+        raise UsageError(
+            "the pack already exists",
+            value=str(out),
+            remedy="remove it, or name another file with -o",
+        )
+    if tsa is not None:
+        http_request.checked(tsa)
+
+
+def oscal_files(
+    model: ReportModel,
+    drill: DrillResult | None,
+    mapping: controls.ControlMapping,
+    evidence: dict[str, bytes],
+) -> dict[str, bytes]:
+    """Returns the OSCAL documents, which cite the files in ``evidence``."""
+    files = {}
+    for name, document in oscal.documents(model, drill, mapping, archive.digests(evidence)).items():
+        files[name] = json.dumps(document, indent=1, ensure_ascii=False).encode()
+    return files
+
+
+def sign_and_write(
+    files: dict[str, bytes], predicate: dict[str, Any], out: Path, key: SigningKey, tsa: str | None
+) -> Pack:
+    """Adds the public key, the instructions and the signatures to ``files``, and writes the archive."""
+    files[archive.PUBLIC_KEY] = key.public.pem
+    command = key.public.openssl_command(archive.SIGNATURE, archive.SUMS)
+    files["VERIFY.txt"] = _INSTRUCTIONS.format(
+        verify=command, timestamp=_TIMESTAMP if tsa else ""
+    ).encode()
+
+    predicate = {
+        **predicate,
         "timestamped": bool(tsa),
         "packedAt": clock.wall().isoformat(timespec="seconds"),
         "packedWith": f"pytest-k8sha {__version__}",
@@ -161,7 +188,11 @@ def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
         }
 
     report = drill_report.DrillReport(drill)
-    title = f"Drill {drill.plan.name} of {html.when(drill.started.isoformat())}."
+    # Of a tabletop that was recorded afterwards, only the day is known.
+    held = (
+        drill.started.date() if drill.recorded_afterwards else html.when(drill.started.isoformat())
+    )
+    title = f"Drill {drill.plan.name} of {held}."
     return {
         "verdict": str(drill.verdict),
         "summary": " ".join([title, f"{report.headline}.", *report.warnings]),

@@ -61,8 +61,8 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     drill = drill_report.load(paths)
     attachments = drill.end.attachments if drill else ()
     for attachment in attachments:
-        content = _attachment(paths[0].parent, attachment)
-        reason = _reason_to_omit(content)
+        content = read_attachment(paths[0].parent, attachment)
+        reason = reason_to_omit(content)
         if reason:
             sources.omitted[attachment.path] = reason
         else:
@@ -80,6 +80,10 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
     if drill and drill.plan.digest:
         digests.setdefault(drill.plan.digest, ("withheld", 0))
+    if drill and drill.plan.inputs:
+        for file in drill.plan.inputs:
+            if file.sha256:
+                digests.setdefault(file.sha256, ("withheld", 0))
 
     for name, original in sources.attachments.items():
         content = pseudonyms.text(original.decode()).encode()
@@ -120,7 +124,7 @@ def _require_usable(path: Path) -> None:
         raise UsageError(f"{path}: {reason}", remedy="upgrade pytest-k8sha")
 
 
-def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
+def read_attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
     """Reads an attachment. Raises `UsageError` if it is outside the folder, cannot be read, or has another digest."""
     path = folder / attachment.path
     remedy = "restore the folder as the drill left it"
@@ -147,7 +151,7 @@ def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
     return content
 
 
-def _reason_to_omit(content: bytes) -> str:
+def reason_to_omit(content: bytes) -> str:
     """Returns why an attachment must stay out of the pack. Empty if it may be included."""
     text = content.decode("utf-8", "replace")
     if "\0" in text or text.encode() != content:

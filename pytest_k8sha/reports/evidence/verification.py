@@ -41,6 +41,8 @@ class _Predicate(BaseModel):
     omitted: dict[str, str]
     withheld: dict[str, int] | None
     timestamped: bool
+    period: dict[str, str] | None = None
+    damaged: dict[str, str] = {}
 
 
 class _Statement(BaseModel):
@@ -96,6 +98,12 @@ def verify(
 
     statement = _parse(document)
     predicate = statement.predicate
+    if original and predicate.period:
+        raise UsageError(
+            "--original is for the pack of one drill or run, and this one covers a period",
+            value=str(path),
+            remedy="omit --original; --head HEX checks that the pack contains a record",
+        )
 
     problems = [
         *_file_problems(files, statement, sums_signed=sums_signed),
@@ -103,14 +111,12 @@ def verify(
     ]
     notes = [
         predicate.summary,
-        f"{len(statement.subject)} files, signed by the key {signer.fingerprint}",
+        f"{archive.signed_count(files)} signed files, key {signer.fingerprint}",
+        *_content_notes(predicate),
     ]
-    notes += [
-        f"{record.name}: {record.length} lines, head {record.head}" for record in predicate.records
-    ]
-    notes += [f"{name} is not in the pack: {reason}" for name, reason in predicate.omitted.items()]
     head = None if head is None else head.strip().lower()
-    if not any(
+    has_anchor = head is not None or length is not None
+    if has_anchor and not any(
         head in {None, record.head} and length in {None, record.length}
         for record in predicate.records
     ):
@@ -139,6 +145,20 @@ def verify(
         return PackVerification(problems)
 
     return PackVerification([], notes, document["predicate"])
+
+
+def _content_notes(predicate: _Predicate) -> Iterator[str]:
+    """Yields which records the pack has, and what it lacks."""
+    if predicate.period:
+        yield f"records with an intact hash chain: {len(predicate.records)}; --json lists their heads"
+    else:
+        for record in predicate.records:
+            yield f"{record.name}: {record.length} lines, head {record.head}"
+
+    for name, reason in predicate.damaged.items():
+        yield f"{name} was already damaged or missing when the pack was signed: {reason}"
+    for name, reason in predicate.omitted.items():
+        yield f"{name} is not in the pack: {reason}"
 
 
 def _parse(document: dict[str, Any]) -> _Statement:

@@ -32,7 +32,7 @@ _FIXED = frozenset(
         "provider",
         "controls",
     }
-    | {"time", "started", "answered_at", "due", "next_date"}
+    | {"time", "started", "answered_at", "due", "next_date", "held_on"}
 )
 """Fields whose values are this program's vocabulary, or times."""
 _FREE_FORM = frozenset({"details", "diagnostics", "tables", "measures", "capabilities"})

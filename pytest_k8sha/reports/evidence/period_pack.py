@@ -1,0 +1,185 @@
+"""Creates the evidence pack of a period: a summary, the continuity plan, and the records that they rest on."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.redact import Redactor
+from pytest_k8sha.disaster_recovery.continuity import history
+from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
+from pytest_k8sha.reports import drill_changes, html, pdf
+from pytest_k8sha.reports.drill import DrillReport
+from pytest_k8sha.reports.evidence import irregularities
+from pytest_k8sha.reports.evidence.pack import Pack, sign_and_write
+from pytest_k8sha.reports.evidence.period_files import PeriodFiles
+from pytest_k8sha.reports.labels import plural
+
+if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.reports.controls import ControlMapping
+    from pytest_k8sha.reports.evidence.irregularities import Irregularity
+    from pytest_k8sha.reports.evidence.period_summary import Summary
+    from pytest_k8sha.reports.evidence.signing import SigningKey
+
+
+def make(
+    summary: Summary,
+    out: Path,
+    key: SigningKey,
+    *,
+    mapping: ControlMapping,
+    with_pdf: bool = True,
+    tsa: str | None = None,
+) -> Pack:
+    """Writes the pack to ``out``. On `UsageError` or `EnvironmentFailure`, nothing is written."""
+    contents = PeriodFiles(summary, mapping)
+    found = irregularities.of(summary, contents.damaged_attachments)
+    context = {
+        "summary": summary,
+        "contents": contents,
+        "mapping": mapping,
+        "irregularities": _one_of_each_kind_first(found),
+        "headline": _headline(summary, found),
+        "tone": _tone(summary, found),
+        "controls": _evidence_by_control(summary, mapping),
+        "environment": _environment,
+        "on_test_cluster": history.on_test_cluster,
+        "changes": drill_changes.compare,
+        "remarks": history.remarks,
+        "duration": duration_text,
+        "masked": Redactor().text,
+        "drill_report": DrillReport,
+    }
+
+    def page(template: str, *, links: bool = True) -> str:
+        footer = f"Evidence for {summary.period} · key {key.public.fingerprint}"
+        return html.document(template, footer, links=links, **context)
+
+    files = contents.files
+    files["report.html"] = page("period").encode()
+    files["nights.html"] = page("period_nights").encode()
+    if with_pdf:
+        # Chromium would resolve a link to a file against its temporary folder.
+        files["report.pdf"] = pdf.render(page("period", links=False))
+
+    return sign_and_write(files, _predicate(summary, contents, found), out, key, tsa)
+
+
+def _headline(summary: Summary, found: list[Irregularity]) -> str:
+    """Counts everything that is not in order, so that it never looks better than the tables."""
+    parts = [plural(len(found), "irregularity", "irregularities")]
+    for count, singular, many in _shortfalls(summary):
+        if count:
+            parts.append(plural(count, singular, many))
+
+    text = ", ".join(parts)
+    return text if summary.has_ended else f"Interim, as of {summary.day}: {text}"
+
+
+def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
+    """Returns what is left to do at the end of the period: each count, with its singular and plural noun."""
+    proved = [
+        entry
+        for entry in summary.services
+        if entry.verdict is Verdict.PASSED and entry.is_measured_in_use
+    ]
+    services = len(summary.services) - len(proved)
+    weaknesses = sum(entry.state != "closed" for entry in summary.weaknesses)
+    problems = sum(not case.closed for case in summary.nights.problems)
+    return [
+        (
+            services,
+            "service not proved on a cluster in use",
+            "services not proved on a cluster in use",
+        ),
+        (weaknesses, "weakness not closed", "weaknesses not closed"),
+        (problems, "open problem from nightly checks", "open problems from nightly checks"),
+    ]
+
+
+def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
+    """Returns the verdict whose colour the headline has."""
+    has_failed = any(entry.verdict is Verdict.FAILED for entry in summary.services)
+    has_missed = any(drill.status == "missed" for drill in summary.scheduled)
+    if has_failed or has_missed or summary.damaged:
+        return Verdict.FAILED
+
+    has_shortfall = any(count for count, _, _ in _shortfalls(summary))
+    if found or has_shortfall or not summary.has_ended:
+        return Verdict.INCONCLUSIVE
+    return Verdict.PASSED
+
+
+def _one_of_each_kind_first(found: list[Irregularity]) -> list[Irregularity]:
+    """Orders the list so that many of one kind cannot push another kind off the first page."""
+    seen: Counter[str] = Counter()
+
+    def position_in_kind(entry: Irregularity) -> int:
+        seen[entry.kind] += 1
+        return seen[entry.kind]
+
+    return sorted(found, key=position_in_kind)
+
+
+def _environment(run: DrillResult) -> str:
+    """Says where a drill ran, such as ``prod (in use)``."""
+    if not run.intact:
+        return "unknown"
+    if run.plan.type == "tabletop":
+        return "none (tabletop)"
+
+    clusters = []
+    for name, facts in run.clusters.items():
+        if facts.get("provider") == "local":
+            clusters.append(f"{name} (test cluster, simulated nodes)")
+        elif history.is_test_cluster(facts):
+            clusters.append(f"{name} (test cluster)")
+        elif facts.get("made") is False:
+            clusters.append(f"{name} (in use)")
+        else:
+            clusters.append(f"{name} (not described)")
+    return ", ".join(clusters) or "no cluster recorded"
+
+
+def _evidence_by_control(summary: Summary, mapping: ControlMapping) -> dict[str, list[DrillResult]]:
+    evidence: dict[str, list[DrillResult]] = {control.id: [] for control in mapping.controls}
+    for run in filter(history.carried_out, summary.runs):
+        for control in mapping.of(run):
+            evidence[control.id].append(run)
+    return evidence
+
+
+def _predicate(
+    summary: Summary, contents: PeriodFiles, found: list[Irregularity]
+) -> dict[str, Any]:
+    """Returns what the Statement attests: the figures of the first page, and the head of each record."""
+    damaged = dict(contents.damaged_attachments)
+    for path, reason in summary.damaged.items():
+        damaged[contents.names.get(path, str(path))] = reason
+
+    sentences = [
+        f"Evidence for {summary.period}. {_headline(summary, found)}.",
+        summary.services_answer,
+        summary.schedule_answer,
+        summary.nights_answer,
+    ]
+    return {
+        "summary": " ".join(sentences),
+        "period": {
+            "first": str(summary.period.first),
+            "last": str(summary.period.last),
+            "asOf": str(summary.day),
+        },
+        "services": {entry.service.name: str(entry.verdict) for entry in summary.services},
+        "drills": dict(Counter(drill.status for drill in summary.scheduled)),
+        "weaknesses": dict(Counter(entry.state for entry in summary.weaknesses)),
+        "nights": {"checked": summary.nights.checked(), "total": len(summary.nights.days)},
+        "irregularities": [Redactor().text(str(entry)) for entry in found],
+        "records": contents.records,
+        "damaged": damaged,
+        "omitted": contents.omitted,
+        "withheld": None,
+    }

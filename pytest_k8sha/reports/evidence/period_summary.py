@@ -1,0 +1,232 @@
+"""The figures of a period for an auditor: its services, drills, weaknesses and nights."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.continuity import history, readiness
+from pytest_k8sha.reports.continuity import Binder, services_headline
+from pytest_k8sha.reports.evidence import nights
+from pytest_k8sha.reports.labels import listed, plural
+from pytest_k8sha.reports.model import WORST_FIRST
+
+if TYPE_CHECKING:
+    from datetime import date
+
+    from pytest_k8sha.core.safety.hash_chain import RecordFile
+    from pytest_k8sha.disaster_recovery.continuity.calendar import Occurrence
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
+    from pytest_k8sha.disaster_recovery.continuity.files import Files
+    from pytest_k8sha.disaster_recovery.continuity.period import Period
+    from pytest_k8sha.disaster_recovery.continuity.weaknesses import Weakness
+
+Status = Literal["on time", "late", "missed", "damaged record", "not yet due"]
+
+
+@dataclass(frozen=True)
+class ScheduledDrill:
+    """An entry of the calendar, and whether it was carried out on time."""
+
+    occurrence: Occurrence
+
+    @property
+    def first_run(self) -> DrillResult | None:
+        """The first run that was carried out, whatever its verdict."""
+        return next(filter(history.carried_out, self.occurrence.runs), None)
+
+    @property
+    def days_late(self) -> int:
+        if self.first_run is None:
+            return 0
+        return max(0, (self.first_run.started.date() - self.occurrence.drill.date).days)
+
+    @property
+    def status(self) -> Status:
+        if self.first_run:
+            return "late" if self.days_late else "on time"
+        if not all(run.intact for run in self.occurrence.runs):
+            return "damaged record"
+        return "missed" if self.occurrence.status == "overdue" else "not yet due"
+
+
+class Summary:
+    """A period as of its last day, or as of today if it has not ended."""
+
+    def __init__(self, period: Period, binder: Binder, nightly: nights.Nights) -> None:
+        self.period = period
+        self.binder = binder
+        self.nights = nightly
+        self.day = binder.today
+        self.has_ended = period.last < binder.written
+
+        self.runs = [run for run in binder.history.drills if run.started.date() in period]
+        self.scheduled = [ScheduledDrill(entry) for entry in binder.occurrences if entry.scheduled]
+
+        # Only the runs of the period count, although the plan accepts earlier ones.
+        self.services = readiness.of(binder.files, self.runs, self.day)
+        self.services.sort(
+            key=lambda entry: (entry.verdict is Verdict.PASSED, WORST_FIRST.index(entry.verdict))
+        )
+
+        self.weaknesses = [
+            entry for entry in binder.weaknesses if not entry.ended or entry.ended >= period.first
+        ]
+
+    @cached_property
+    def cited_runs(self) -> list[DrillResult]:
+        """The runs of the period, and the others that the summary or the plan rests on, oldest first."""
+        runs = list(self.runs)
+        for drill in self.scheduled:
+            runs += drill.occurrence.runs
+        for weakness in self.weaknesses:
+            runs += weakness.found_by
+        for service in self.binder.services:
+            runs += service.current
+
+        by_id = {run.id: run for run in runs}
+        return sorted(by_id.values(), key=lambda run: run.started)
+
+    def label(self, run: DrillResult) -> str:
+        """Returns the short name by which the pages refer to a run, such as ``D3``."""
+        ids = [other.id for other in self.cited_runs]
+        return f"D{ids.index(run.id) + 1}"
+
+    def closing_records(self, weakness: Weakness) -> list[RecordFile]:
+        """Returns the records that closed a weakness, up to the line that it cites."""
+        if weakness.closed_by is None:
+            return []
+        return list(self.binder.history.at_heads(weakness.closed_by.heads).records)
+
+    def closing_run(self, weakness: Weakness) -> DrillResult | None:
+        """Returns the drill that closed a weakness. None if it is open, or if a check closed it."""
+        paths = {record.path for record in self.closing_records(weakness)}
+        return next((run for run in self.cited_runs if run.records[-1].path in paths), None)
+
+    @cached_property
+    def damaged(self) -> dict[Path, str]:
+        """The damaged and missing records that may belong to the period, with the reason."""
+        damaged = self.binder.history.damaged
+        for record in self.binder.history.records:
+            latest = max(line["time"] for line in record.lines)
+            if latest[:10] < str(self.period.first):
+                damaged.pop(record.path, None)
+
+        for run in self.cited_runs:
+            damaged |= history.History(run.records).damaged
+        return damaged | self.nights.damaged
+
+    @property
+    def services_answer(self) -> str:
+        return services_headline(self.services)
+
+    @property
+    def schedule_answer(self) -> str:
+        if not self.scheduled:
+            return "No drill was planned."
+
+        counts = Counter(drill.status for drill in self.scheduled)
+        parts = [
+            f"{counts['on time']} ran on time",
+            f"{counts['late']} ran late",
+            f"{counts['missed']} missed",
+        ]
+        if counts["damaged record"]:
+            parts.append(f"{counts['damaged record']} with a damaged record")
+        if counts["not yet due"]:
+            parts.append(f"{counts['not yet due']} not yet due")
+        return f"{plural(len(self.scheduled), 'drill')} planned: {', '.join(parts)}."
+
+    @property
+    def runs_answer(self) -> str:
+        if not self.runs:
+            return "No run of a drill is recorded."
+
+        counts = Counter(map(_result, self.runs))
+        parts = [f"{count} {result}" for result, count in counts.most_common()]
+        return f"{plural(len(self.runs), 'run')}, including repeats: {', '.join(parts)}."
+
+    @property
+    def weaknesses_answer(self) -> str:
+        earlier = [
+            entry for entry in self.weaknesses if entry.opened and entry.opened < self.period.first
+        ]
+        opened = f"{plural(len(self.weaknesses) - len(earlier), 'weakness', 'weaknesses')} opened"
+        if earlier:
+            opened += f", and {len(earlier)} carried over"
+
+        counts = Counter(entry.state for entry in self.weaknesses)
+        overdue = sum(entry.is_overdue(self.day) for entry in self.weaknesses)
+        parts = [f"{counts['closed']} closed by a later run", f"{counts['open']} still open"]
+        if overdue:
+            parts[-1] += f" ({overdue} overdue)"
+        if counts["not proved"]:
+            parts.append(f"{counts['not proved']} marked as completed without proof")
+        if counts["cancelled"]:
+            parts.append(f"{counts['cancelled']} cancelled")
+        return f"{opened}: {', '.join(parts)}."
+
+    @property
+    def nights_answer(self) -> str:
+        clusters = []
+        for name, runs in self.nights.by_cluster.items():
+            is_test = any(run.on_test_cluster and run.state == "checked" for run in runs)
+            clusters.append(f"{name} (test cluster)" if is_test else name)
+        if not clusters:
+            return "No nightly run is recorded."
+
+        subject = clusters[0] if len(clusters) == 1 else f"all of {listed(clusters)}"
+        total = plural(len(self.nights.days), "night")
+        return f"The checks of {subject} ran to their end on {self.nights.checked()} of {total}."
+
+    @property
+    def problems_answer(self) -> str:
+        if all(run.state != "checked" for run in self.nights.runs):
+            return ""
+
+        problems = self.nights.problems
+        closed = sum(bool(case.closed) for case in problems)
+        return (
+            f"They found {plural(len(problems), 'problem')}: {closed} gone on a later night, "
+            f"{len(problems) - closed} still open, including accepted ones."
+        )
+
+
+def _result(run: DrillResult) -> str:
+    """Returns how a run is counted. A tabletop that was held has not passed a test."""
+    if not run.intact:
+        return "with a damaged record"
+    if run.plan.type == "tabletop" and run.verdict is Verdict.PASSED:
+        return "held as a tabletop"
+    return str(run.verdict)
+
+
+def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> Summary:
+    """Reads the drills and the nightly stores at any depth below the folders. Raises `UsageError`."""
+    if period.first > today:
+        raise UsageError(
+            "the period has not begun",
+            value=str(period),
+            remedy=f"name one that begins on {today} or earlier",
+        )
+
+    stores: dict[Path, Path] = {}
+    for folder in folders:
+        for path in sorted(folder.rglob("nights")):
+            stores.setdefault(path.resolve(), path.parent)
+
+    binder = Binder(files, history.load(folders, today, files.checks), today, period)
+    summary = Summary(period, binder, nights.load(stores.values(), period, today))
+    if not (summary.runs or summary.scheduled or summary.nights.runs or summary.damaged):
+        raise UsageError(
+            f"no drill was planned or run in {period}, and no night is stored",
+            value=", ".join(map(str, folders)),
+            remedy="name another --period, or add the folder of the records with --records",
+        )
+    return summary
