@@ -143,14 +143,11 @@ class Bia(Entry):
         by_service = self.recovery_strategies if isinstance(self.recovery_strategies, dict) else {}
         return service.strategy or by_service.get(service.name)
 
-    def set_by(self, service: Service) -> str:
-        """Returns who set the objectives of a service and when. Empty if the file names nobody."""
-        name = service.objectives_set_by or self.objectives_set_by
-        day = service.objectives_set_on
-        # The date of the file is not that of another person's decision.
-        if not service.objectives_set_by:
-            day = day or self.objectives_set_on
-        return f"{name}, {day}" if name and day else name
+    def set_by(self, service: Service) -> tuple[str, Date | None]:
+        """Returns who set the objectives of a service, and when. The name is empty if the file has none."""
+        if service.objectives_set_by:
+            return service.objectives_set_by, service.objectives_set_on
+        return self.objectives_set_by, service.objectives_set_on or self.objectives_set_on
 
     def named(self, name: str) -> Service:
         return next(service for service in self.services if service.name == name)

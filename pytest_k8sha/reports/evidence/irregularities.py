@@ -35,6 +35,7 @@ def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     """Returns the irregularities of a period. ``attachments`` has the damaged ones, with the reason."""
     found = [*_damaged_records(summary), *_schedule(summary), *_runs(summary), *_nights(summary)]
     for service in summary.services:
+        found += _long_incidents(summary, service)
         found += _changed_objectives(service)
     for name, reason in attachments.items():
         found.append(Irregularity("Damaged attachment", f"{name}: {reason}.", "F"))
@@ -132,6 +133,20 @@ def _nights(summary: Summary) -> Iterator[Irregularity]:
         count = plural(nights.partly_checked, "checked night")
         text = f"On {count}, some checks were inconclusive, or covered only some namespaces."
         yield Irregularity("Incomplete checks", text, "E")
+
+
+def _long_incidents(summary: Summary, entry: Readiness) -> Iterator[Irregularity]:
+    """Yields the real outages that exceeded the RTO, which passed drills must not hide."""
+    service = entry.service
+    for incident in summary.binder.incidents(entry):
+        started = incident.time_of("started")
+        outage = incident.time_to("recover") or 0
+        if started and started.date() in summary.period and outage > service.rto:
+            text = (
+                f"{incident.id} of {started.date()} lasted {duration_text(outage)}, "
+                f"more than the RTO of {service.name} ({duration_text(service.rto)})."
+            )
+            yield Irregularity("Incident", text, "A")
 
 
 def _changed_objectives(entry: Readiness) -> Iterator[Irregularity]:

@@ -7,11 +7,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from functools import cached_property
-from itertools import groupby, islice
+from itertools import filterfalse, groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.core import fast_json, limits
+from pytest_k8sha.core import fast_json, garbage_collection, limits
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety import hash_chain
@@ -21,7 +21,7 @@ from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
-from pytest_k8sha.reports.merge import merge_files
+from pytest_k8sha.reports.merge import merge, merge_files
 from pytest_k8sha.reports.model import severity_rank
 
 if TYPE_CHECKING:
@@ -210,7 +210,7 @@ def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
         outcomes = (run.on_test_cluster, _outcomes(model))
         if outcomes != previous:
             tracker = trackers.setdefault(run.on_test_cluster, Tracker())
-            tracker.add(str(run.day), run.started, model)
+            tracker.add(str(run.day), run.started, merge_files(run.paths))
         previous = outcomes
 
     if len(trackers) > 1:
@@ -225,10 +225,25 @@ def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
             nights.problems += as_problems(case, tracker.nights)
 
 
+def _without_passed_subjects(path: Path) -> hash_chain.RecordFile:
+    """Reads and verifies a record. Drops the passed subjects, which are slow to load; results still count them."""
+    record = hash_chain.read(path)
+    for line in record.lines:
+        findings = line["data"].get("findings")
+        if line["kind"] == "result" and isinstance(findings, list):
+            findings[:] = filterfalse(_has_passed, findings)
+    return record
+
+
+def _has_passed(finding: object) -> bool:
+    return isinstance(finding, dict) and finding.get("verdict") == "passed"
+
+
+@garbage_collection.paused()
 def _evaluate(run: NightlyRun, damaged: dict[Path, str]) -> ReportModel | None:
     """Fills in a run from its records. Returns their content, unless the run broke or a record is damaged."""
     try:
-        model = merge_files(run.paths)
+        model = merge(map(_without_passed_subjects, run.paths))
     except UsageError as error:
         problems = dict.fromkeys(run.paths, error.problem)
     else:
@@ -260,7 +275,7 @@ def _outcomes(model: ReportModel) -> set[tuple[object, ...]]:
     """Returns what decides whether a problem opens or closes, without times and measurements."""
     outcomes: set[tuple[object, ...]] = {cluster.uids for cluster in model.clusters}
     for result in model.results:
-        outcomes.add((result.name, result.verdict, result.unfinished))
+        outcomes.add((result.name, result.verdict, result.unfinished, *result.subjects.items()))
         for finding in result.findings:
             cause = finding.code or finding.seen
             outcomes.add(

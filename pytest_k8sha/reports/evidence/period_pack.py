@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.evidence.period_summary import Summary
     from pytest_k8sha.reports.evidence.signing import SigningKey
 
+_FIRST_PAGE_ROWS = 8
+"""How many irregularities fit on the first page."""
+
 
 def make(
     summary: Summary,
@@ -37,11 +40,13 @@ def make(
     """Writes the pack to ``out``. On `UsageError` or `EnvironmentFailure`, nothing is written."""
     contents = PeriodFiles(summary, mapping)
     found = irregularities.of(summary, contents.damaged_attachments)
+    first_page, further = _split(found)
     context = {
         "summary": summary,
         "contents": contents,
         "mapping": mapping,
-        "irregularities": _one_of_each_kind_first(found),
+        "irregularities": first_page,
+        "further_irregularities": further,
         "headline": _headline(summary, found),
         "tone": _tone(summary, found),
         "controls": _evidence_by_control(summary, mapping),
@@ -113,15 +118,18 @@ def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
     return Verdict.PASSED
 
 
-def _one_of_each_kind_first(found: list[Irregularity]) -> list[Irregularity]:
-    """Orders the list so that many of one kind cannot push another kind off the first page."""
+def _split(found: list[Irregularity]) -> tuple[list[Irregularity], list[Irregularity]]:
+    """Returns those for the first page, and the rest. Many of one kind do not push another kind off that page."""
     seen: Counter[str] = Counter()
-
-    def position_in_kind(entry: Irregularity) -> int:
+    ranks = []
+    for position, entry in enumerate(found):
         seen[entry.kind] += 1
-        return seen[entry.kind]
+        ranks.append((seen[entry.kind], position))
 
-    return sorted(found, key=position_in_kind)
+    chosen = {position for _, position in sorted(ranks)[:_FIRST_PAGE_ROWS]}
+    first_page = [entry for position, entry in enumerate(found) if position in chosen]
+    rest = [entry for position, entry in enumerate(found) if position not in chosen]
+    return first_page, rest
 
 
 def _environment(run: DrillResult) -> str:
@@ -129,7 +137,7 @@ def _environment(run: DrillResult) -> str:
     if not run.intact:
         return "unknown"
     if run.plan.type == "tabletop":
-        return "none (tabletop)"
+        return "tabletop, no cluster"
 
     clusters = []
     for name, facts in run.clusters.items():

@@ -98,6 +98,10 @@ class Summary:
         ids = [other.id for other in self.cited_runs]
         return f"D{ids.index(run.id) + 1}"
 
+    def missed_drills(self, service: str) -> int:
+        missed = [drill.occurrence for drill in self.scheduled if drill.status == "missed"]
+        return sum(service in occurrence.services for occurrence in missed)
+
     def closing_records(self, weakness: Weakness) -> list[RecordFile]:
         """Returns the records that closed a weakness, up to the line that it cites."""
         if weakness.closed_by is None:
@@ -124,7 +128,14 @@ class Summary:
 
     @property
     def services_answer(self) -> str:
-        return services_headline(self.services)
+        text = services_headline(self.services)
+        assigned = {
+            record.path for entry in self.services for run in entry.runs for record in run.records
+        }
+        unassigned = self.damaged.keys() - assigned - self.nights.damaged.keys()
+        if not unassigned:
+            return text
+        return f"{text} {plural(len(unassigned), 'damaged or missing record')} could have a worse result."
 
     @property
     def schedule_answer(self) -> str:

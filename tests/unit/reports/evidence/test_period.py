@@ -224,6 +224,25 @@ def test_a_relaxed_objective_is_named_and_turns_no_failure_into_a_pass() -> None
     assert pack()["services"]["shop"] == "failed"
 
 
+def test_an_incident_beyond_the_rto_is_named() -> None:
+    """It lasted ten minutes, which only the RTO of the shop allows."""
+    timeline = [
+        {"time": "2025-05-01 10:00", "event": "started"},
+        {"time": "2025-05-01 10:10", "event": "recovered"},
+    ]
+    incident = {
+        "id": "INC-1",
+        "title": "Down",
+        "severity": "P1",
+        "services": ["shop", "payments"],
+        "timeline": timeline,
+    }
+    Path("incidents.yaml").write_text(yaml.safe_dump({"incidents": [incident]}))
+
+    (text,) = (text for text in pack()["irregularities"] if "INC-1" in text)
+    assert "payments" in text
+
+
 def test_only_complete_and_intact_nights_on_the_cluster_count() -> None:
     """Nights before the oldest stored one are not assumed to have run."""
     records = {day: write_night(HERE, day_of(f"11-{day}")) for day in (22, 23, 24, 25, 28)}
