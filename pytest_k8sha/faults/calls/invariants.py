@@ -126,7 +126,7 @@ class Invariants:
         return None
 
 
-def _validate(function: Callable[[], object]) -> None:
+def _validate(function: object) -> None:
     if not callable(function) or inspect.iscoroutinefunction(function):
         raise UsageError(
             "an invariant must be a synchronous function", value=function, remedy=_USAGE

@@ -30,8 +30,8 @@ _OWN_DATA = "let the invariant compare only what one run of the test adds, such 
 
 
 class Runner(Protocol):
-    progress: Callable[[str], None]
-    """Announces a long wait."""
+    def progress(self, text: str, /) -> None:
+        """Announces a long wait."""
 
     def run(self, faults: Faults) -> Run:
         """Runs the test with the faults, and undoes them."""
