@@ -32,6 +32,9 @@ REPLACEMENTS = {
     "location_node": "Location.source.node",
     "location_obj": "Location.source.obj",
     "location_path": "Location.source.path",
+    "keyboard_answer": "Keyboard.form.answer",
+    "keyboard_error": "Keyboard.form.error",
+    "keyboard_line": "Keyboard.form.line",
     "notified": "its attribute notified",
     "objective_text": "its attribute objective_text",
     "recorder": "its attribute recorder",
@@ -188,6 +191,9 @@ recorder = property(lambda self: self.recorder)
 threshold = property(lambda self: self.threshold)
 timeline_demands = property(lambda timeline: timeline.objective)
 session_told = property(lambda session: session.reported_clusters)
+keyboard_answer = property(lambda keyboard: keyboard.form.answer if keyboard.form else "")
+keyboard_error = property(lambda keyboard: keyboard.form.error if keyboard.form else "")
+keyboard_line = property(lambda keyboard: keyboard.form.line if keyboard.form else "")
 finding_ok = property(lambda finding: {"passed": True, "failed": False}.get(finding.verdict))
 finding_open = property(lambda finding: finding.verdict == "inconclusive")
 finding_text = property(attrgetter("seen"))

@@ -17,6 +17,9 @@ MEMBERS = {
         "Interruption.heed": "install_handlers",
         "Interruption.let_go": "restore_handlers",
     },
+    "cli.drill_keyboard": {
+        f"Keyboard.{name}": f":keyboard_{name}" for name in ("answer", "error", "line")
+    },
     "core.add_ons": {"SingletonProgram.runs_in": ":runs_in"},
     "disaster_recovery.failover.scenarios.trial": {"Trial.felt": "affected_users"},
     "core.finding": {

@@ -152,6 +152,7 @@ NAMES = {
     },
     "disaster_recovery.databases.operators": {"plugs": "registered"},
     "drills.workload_causes": {"NAMES": "core.text:LISTED"},
+    "drills.actions": {"manual": "drills.questions:ask"},
     "drills.context": {"Outcome": "StepOutcome"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
     "disaster_recovery.failover.mechanisms.factory": {

@@ -32,37 +32,37 @@ class AnswerForm:
         self._findings: list[RaisedFinding] = []
         self._finding_text = ""
         self._owner = ""
-        self._answer = ""
-        self._line = ""
-        self._error = ""
+        self.answer = ""
+        self.line = ""
+        self.error = ""
 
     def press(self, key: str) -> None:
         """Edits the current line with one key. Enter completes the line, and Tab makes it a finding."""
         if key in {"\x7f", "\b"}:  # backspace
-            self._line = self._line[:-1]
-        elif key == "\t" and not (self._answer or self._finding_text):
+            self.line = self.line[:-1]
+        elif key == "\t" and not (self.answer or self._finding_text):
             self._finding_text = self._take_line()
         elif key in {"\r", "\n"}:
             try:
                 self._enter(self._take_line())
             except UsageError as error:
-                self._error = str(error)
+                self.error = str(error)
         elif key.isprintable():
-            self._line += key
+            self.line += key
 
     def _take_line(self) -> str:
-        line = self._line.strip()
-        self._line = ""
-        self._error = ""
+        line = self.line.strip()
+        self.line = ""
+        self.error = ""
         return line
 
     def _enter(self, line: str) -> None:
         if self._finding_text:
             self._continue_finding(line)
-        elif not self._answer:
-            self._answer = line or "; ".join(finding.text for finding in self._findings)
+        elif not self.answer:
+            self.answer = line or "; ".join(finding.text for finding in self._findings)
         else:
-            self._checkpoint.answer(self.question, self._answer, line, self._findings)
+            self._checkpoint.answer(self.question, self.answer, line, self._findings)
 
     def _continue_finding(self, line: str) -> None:
         if self._owner:
@@ -72,7 +72,7 @@ class AnswerForm:
         elif line:
             self._owner = line
         else:  # Tab was pressed by mistake
-            self._line = self._finding_text
+            self.line = self._finding_text
             self._finding_text = ""
 
     def text(self) -> str:
@@ -83,14 +83,14 @@ class AnswerForm:
         elif self._finding_text:
             label = f"finding: {self._finding_text}\nowner"
             hint = "An empty line goes back to the answer."
-        elif self._answer:
-            label = f"{self._answer}\nyour name"
+        elif self.answer:
+            label = f"{self.answer}\nyour name"
         else:
             label = "answer"
             hint = "Enter completes the answer. Tab makes this line a finding."
 
         lines = [f"finding: {item.text} ({item.owner}, due {item.due})" for item in self._findings]
-        lines += [f"{label}> {self._line}█", self._error or hint]
+        lines += [f"{label}> {self.line}█", self.error or hint]
         return "\n".join(lines).rstrip()
 
 

@@ -23,7 +23,7 @@ from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import processes
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.catalogue import Catalogue
-from tests.unit import problem_sample
+from tests.unit import drill_sample, problem_sample
 from tests.unit.manual.examples import BLOCKS, FENCE, PAGES, ROOT, Block, blocks, commands
 from tests.unit.rules.lint.web_manifests import SERVICE, WEB
 
@@ -201,6 +201,8 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         shutil.copytree(ROOT / "examples" / "shop" / "k8s", folder / name)
     for name in ("k8sha-out", "k8sha-records", "nightly", "FOLDER"):
         problem_sample.write(folder / name / "record.jsonl")
+    drill_sample.write_drill(folder / "FAILED", rto=(70, 71))
+    drill_sample.write_drill(folder / "PASSED")
     files = {
         "chaos/partition.yaml": (ROOT / "fixtures" / "chaos" / "partition.yaml").read_text(),
         "deploy/one-replica.yaml": ONE_REPLICA,

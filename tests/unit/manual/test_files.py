@@ -69,7 +69,7 @@ def complete(path: Path, base: dict[str, Any]) -> Path:
 def load_drill(path: Path) -> None:
     base = {"scenario": "An excerpt.", "people": {"operator": "Ada", "approver": "Li"}}
     keys = yaml.safe_load(path.read_text())
-    if "clusters" not in keys:
+    if "clusters" not in keys and keys.get("type") != "tabletop":
         base |= {"clusters": {"east": {"provider": "local"}}}
     if "steps" not in keys:
         base |= {"steps": [{"name": "Ask", "manual": {"question": "Is it up?", "expect": "yes"}}]}
