@@ -107,7 +107,7 @@ def test_searches_on_a_shared_application_do_not_affect_the_next_test(team):
 
 
 def test_faults_on_one_call(team):
-    assert len(team.passes(f"call_faults.py -k 'not killed' {DEV}", STORE)) == 8
+    assert len(team.passes(f"call_faults.py -k 'not killed' {DEV}", STORE)) == 14
 
 
 def rules(engine, team):

@@ -8,8 +8,8 @@ from importlib import resources
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods, undo
-from pytest_k8sha.clusters.kube.exec_session import ExecSession
-from pytest_k8sha.clusters.kube.objects import is_ready
+from pytest_k8sha.clusters.kube.exec_session import CommandEnded, ExecSession
+from pytest_k8sha.clusters.kube.objects import container_statuses, is_ready, name_of, value_at
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, RequestError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import Settings
@@ -21,6 +21,10 @@ if TYPE_CHECKING:
 IMAGE = "python:3.13-alpine"
 START = 180.0
 _ANSWER = 60.0
+_IMAGE_REMEDY = (
+    "set K8SHA_PROXY_IMAGE to an image that the nodes can get, and that has "
+    "Python 3.10 or newer as `python3`, with the whole standard library"
+)
 _PACKAGE = f"{__package__}.agent"
 MOUNTED_PACKAGES = {"agent": _PACKAGE, "hpack": "hpack"}
 """The Python packages that the pod gets, by the name of their ConfigMap. Its image needs nothing but Python."""
@@ -56,18 +60,7 @@ class Agents:
         if not new:
             return
         if not self._namespace:
-            ensure = getattr(cluster.provider, "ensure_image", None)
-            if ensure:
-                ensure(cluster.state, self._image)
-
-            level = {
-                f"pod-security.kubernetes.io/{mode}": "privileged"
-                for mode in ("enforce", "warn", "audit")
-            }
-            self._namespace = cluster.create_namespace("k8sha-proxy", level)
-            for name, package in MOUNTED_PACKAGES.items():
-                config_map = {"metadata": {"name": name}, "data": source_files(package)}
-                cluster.resource("v1", "ConfigMap").create(config_map, self._namespace)
+            self._prepare()
 
         pods = [helper_pods.create(cluster.client, self._pod(node)) for node in new]
         helper_pods.wait_for(
@@ -76,25 +69,73 @@ class Agents:
             what="the proxy's pods are ready",
             timeout=START,
             until=self._is_ready,
-            growth=1.1,
-            start_error=lambda _, reason: NotEvaluated(
-                f"the proxy cannot start from the image {self._image}: {reason}",
-                remedy="set K8SHA_PROXY_IMAGE to an image with Python 3.10 or newer",
-            ),
+            growth=1.0,
+            start_error=lambda _, reason: self._image_error(reason),
         )
+
+        # All agents start before the first one is awaited.
         for node, pod in zip(new, pods, strict=True):
-            name = pod["metadata"]["name"]
-            # When its pod is deleted, an agent removes its rules.
-            delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{name}")
-            self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
-            self.sessions[node] = ExecSession(
-                cluster.client, name, self._namespace, self._command("serve")
-            )
+            self._open_session(node, name_of(pod))
+        for node in new:
+            self._await_first_answer(node)
+
+    def _prepare(self) -> None:
+        """Provides the image, and a namespace with the proxy's source."""
+        cluster = self._cluster
+        ensure = getattr(cluster.provider, "ensure_image", None)
+        if ensure:
+            try:
+                ensure(cluster.state, self._image)
+            except NotEvaluated as error:
+                raise NotEvaluated(f"the proxy {error}", remedy=_IMAGE_REMEDY) from error
+
+        level = {
+            f"pod-security.kubernetes.io/{mode}": "privileged"
+            for mode in ("enforce", "warn", "audit")
+        }
+        self._namespace = cluster.create_namespace("k8sha-proxy", level)
+        for name, package in MOUNTED_PACKAGES.items():
+            config_map = {"metadata": {"name": name}, "data": source_files(package)}
+            cluster.resource("v1", "ConfigMap").create(config_map, self._namespace)
 
     def _is_ready(self, pod: Object) -> bool:
+        """Raises `NotEvaluated` at the first failure of the container, which no restart would cure."""
         for node in self.sessions:  # an agent that hears nothing ends
             self.ask(node, {"pods": {}})
-        return is_ready(pod)
+
+        if is_ready(pod):
+            return True
+        for status in container_statuses(pod):
+            ended = value_at(status, "state.terminated") or value_at(status, "lastState.terminated")
+            if ended:
+                raise self._image_error(ended.get("message") or f"exit code {ended['exitCode']}")
+        return False
+
+    def _open_session(self, node: str, pod: str) -> None:
+        cluster = self._cluster
+        # When its pod is deleted, an agent removes its rules.
+        delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
+        self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
+        self.sessions[node] = ExecSession(
+            cluster.client, pod, self._namespace, self._command("serve")
+        )
+
+    def _await_first_answer(self, node: str) -> None:
+        """Raises `NotEvaluated` if the Python of the image cannot import the proxy."""
+        try:
+            self.ask(node, {"pods": {}})
+        except Inconclusive as error:
+            if isinstance(error.__cause__, CommandEnded):
+                raise self._image_error(str(error.__cause__)) from error
+            raise
+
+    def _image_error(self, reason: str) -> NotEvaluated:
+        # The last line of a traceback has the error.
+        last_line = reason.strip().rpartition("\n")[2]
+        return NotEvaluated(
+            f"the proxy cannot start from the image {self._image}: {last_line}",
+            remedy=_IMAGE_REMEDY,
+        )
 
     def _command(self, role: str) -> list[str]:
         return ["python3", "-B", "-S", "-m", _PACKAGE, role, self._chain]

@@ -85,6 +85,44 @@ def test_a_proxied_connection_outlives_the_fault(cluster, page):
     assert "7 in stock" in page()
 
 
+def test_a_fault_on_an_operation_counts_from_1_in_each_block(cluster, call):
+    for _ in range(2):
+        with cluster.break_calls("catalog -> prices GET /books/{id} call 2 status 429"):
+            paths = ("/books/1", "/", "/books/2?currency=EUR", "/books/3")
+            statuses = [call("catalog", f"http://prices{path}") for path in paths]
+        assert statuses == ["200", "200", "429", "200"]
+
+
+@pytest.mark.parametrize(
+    ("action", "error"),
+    [
+        ("refuse", "ConnectionResetError"),
+        ("drop-response", "ConnectionResetError"),
+        ("drop-response hang", "TimeoutError"),
+    ],
+)
+def test_only_the_first_call_fails(cluster, call, action, error):
+    with cluster.break_calls(f"catalog -> prices call 1 {action}"):
+        assert call("catalog", "http://prices") == error
+        assert call("catalog", "http://prices") == "200"
+
+
+def test_a_pooled_connection_is_closed_so_that_its_reply_can_be_dropped(cluster, page):
+    with cluster.break_calls("catalog -> stock drop-response"):
+        # The first page may only notice the closed connection.
+        assert "some in stock" in page()
+        assert "some in stock" in page()
+    assert "7 in stock" in page()
+
+
+def test_a_fault_on_an_unknown_operation_lists_those_that_were_called(cluster, call):
+    with (
+        pytest.raises(Inconclusive, match=r"GET /books/\*"),
+        cluster.break_calls("catalog -> prices:80 /ship refuse"),
+    ):
+        call("catalog", "http://prices/books/17")
+
+
 def test_an_outside_address_is_observed_and_refused(cluster, call, page):
     node = cluster.resource("v1", "Node").list()[0]
     kubelet = f"{node['status']['addresses'][0]['address']}:10250"

@@ -5,10 +5,12 @@ import os
 import subprocess  # noqa: TID251 - starts Python as the pod does
 import sys
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.clusters.kube.exec_session import CommandEnded
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.faults.calls import agents
 from pytest_k8sha.faults.calls.agent import iptables
 from tests.platforms import linux_scripts
@@ -27,7 +29,8 @@ def test_the_mounted_source_is_all_that_the_proxy_imports(tmp_path):
         for name, text in files.items():
             (folder / name).write_text(text, encoding="utf-8")
 
-    code = "import pytest_k8sha.faults.calls.agent.__main__, hpack; print(hpack.__file__)"
+    code = "from pytest_k8sha.faults.calls.agent import __main__, control\n"
+    code += "import hpack; print(hpack.__file__)"
     output = subprocess.check_output(
         [sys.executable, "-E", "-B", "-S", "-c", code], cwd=tmp_path, timeout=60
     )
@@ -80,6 +83,28 @@ def test_the_remedy_of_an_agent_reaches_the_user():
     with pytest.raises(Inconclusive) as caught:
         running.ask("worker", {"pods": {}})
     assert caught.value.remedy == iptables.NotInstalled.remedy
+
+
+TRACEBACK = "Traceback (most recent call last):\nModuleNotFoundError: No module named 'ctypes'\n"
+CRASHED = {"containerStatuses": [{"state": {"terminated": {"exitCode": 1, "message": TRACEBACK}}}]}
+READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+
+
+@pytest.mark.parametrize("status", [CRASHED, READY], ids=["before it is ready", "afterwards"])
+def test_an_image_whose_python_fails_is_named_with_a_remedy(monkeypatch, status):
+    pod = {"metadata": {"name": "proxy", "namespace": "proxy"}, "status": status}
+    cluster = MagicMock()
+    cluster.client.resource().create.return_value = pod
+    cluster.resource().get.return_value = pod
+    session = MagicMock()
+    session.ask.side_effect = CommandEnded("python3", 1, TRACEBACK)
+    monkeypatch.setattr(agents, "ExecSession", lambda *_: session)
+    monkeypatch.setenv("K8SHA_PROXY_IMAGE", "tiny:1")
+
+    with pytest.raises(NotEvaluated, match=r"tiny:1.*ctypes") as caught:
+        agents.Agents(cluster).start(["worker"])
+    assert "K8SHA_PROXY_IMAGE" in caught.value.remedy
+    assert "Traceback" not in str(caught.value)
 
 
 # As iptables 1.8.9 and 1.8.11 print it, with both nf_tables and the legacy backend.
