@@ -42,14 +42,9 @@ _LINE = re.compile(
     r"(?: (?P<onwards>from )?call (?P<nth>[0-9]{1,9}))??"
     rf" (?P<action>{_ACTION})(?: (?P<value>\S+))?"
 )
-_FORMS = (
-    "CALLER -> TARGET [OPERATION] [call N | from call N] ACTION",
-    "where ACTION is refuse",
-    "hang",
-    "delay 2s",
-    "status 503",
-    "drop-response",
-    "drop-response hang",
+_SYNTAX = (
+    "write `CALLER -> TARGET [OPERATION] [call N | from call N] ACTION`, where ACTION is "
+    "`refuse`, `hang`, `delay 2s`, `status 503`, `drop-response` or `drop-response hang`"
 )
 
 _PATH = r"(?:/(?:\*|[^\s/*{}]*))+"
@@ -122,7 +117,7 @@ class CallFault:
                 "unknown error status", value=str(self), allowed=["400 to 599", *GRPC_STATUSES]
             )
         if self.action in {"refuse", "hang"} and self.value:
-            raise UsageError(f"`{self.action}` takes no value", value=str(self), allowed=_FORMS)
+            raise UsageError(f"`{self.action}` takes no value", value=str(self), remedy=_SYNTAX)
 
     @classmethod
     def parse(cls, line: str) -> CallFault:
@@ -130,7 +125,7 @@ class CallFault:
         words = str(line).split()
         match = _LINE.fullmatch(" ".join(words))
         if not match:
-            raise UsageError("this is not a fault on a call", value=line, allowed=_FORMS)
+            raise UsageError("this is not a fault on a call", value=line, remedy=_SYNTAX)
 
         nth = int(match["nth"] or 0)
         if match["nth"] and not nth:
