@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 TABLE = "dependencies"
 """The table of a search that has a row for each call."""
+COLUMNS = ("call", "operation", "dependency", "test fails on", "timeout", "attempts")
+"""The order of the columns in the tables of a search. A record sorts them by name."""
 
 
 class ProblemKind(NamedTuple):

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.reports import searches
 from pytest_k8sha.reports.model import WORST_FIRST
 from pytest_k8sha.reports.whatif.rows import tables_for_output
 
@@ -135,11 +136,17 @@ class _Budget:
     cells: int
 
 
+def _starting_with(first: Sequence[str], keys: Sequence[str]) -> list[str]:
+    return [key for key in first if key in keys] + [key for key in keys if key not in first]
+
+
 def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
     """Returns a truth table with its grid and its mismatches first, and any other table as it is."""
     keys = list(dict.fromkeys(key for row in rows[:ROWS_SHOWN] for key in row))
-    ordered = [key for key in FIRST if key in keys] + [key for key in keys if key not in FIRST]
-    columns = ordered[:COLUMNS_SHOWN]
+    if "call" in keys:
+        keys = _starting_with(searches.COLUMNS, keys)
+
+    columns = _starting_with(FIRST, keys)[:COLUMNS_SHOWN]
     narrowed = len(keys) - len(columns)
     if not TRUTH.issubset(columns):
         columns = keys[:COLUMNS_SHOWN]

@@ -13,7 +13,7 @@ from pytest_k8sha.reports import fix_text
 from pytest_k8sha.reports.fix_plan import Target, can_be_printed
 from pytest_k8sha.reports.labels import listed
 from pytest_k8sha.reports.overview import releases
-from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXTRA
+from pytest_k8sha.reports.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.reports.problems.joining import EXPLAINED_BY
 from pytest_k8sha.reports.screen import Part, rows, wrap
 
@@ -78,6 +78,9 @@ class Entries:
             fix += self._replay(item)
 
         versions = [(ENTRY, [*start, *fix]), (EXTRA, [*start, *evidence, *fix])]
+        if finding.call and item.severity == "critical":
+            # Only the finding names the violated invariant, and the calls that had succeeded.
+            versions.insert(1, (EXPLANATION, [*start, *evidence, *fix]))
         if number == 1:
             # Even the smallest screen names the most urgent problem.
             short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]

@@ -45,7 +45,7 @@ def search(found, test="test_order", namespace="k8sha-test-0123456789", seen="it
             replay=f"pytest t.py::{test} --k8sha-break='{call} hang'",
         )
 
-    rows = [{"call": call, "dependency": "need-of-the-call"} for _, call in found]
+    rows = [{"attempts": "1", "call": call, "dependency": "need-of-the-call"} for _, call in found]
     findings = [finding.as_dict() for finding in judge.findings]
     return failed_test(findings, test, tables={"dependencies": rows})
 
@@ -103,6 +103,7 @@ def test_the_page_starts_with_the_table_and_has_each_remedy_once():
     visible = page[page.index("<main") : page.index("</main>")]
 
     assert visible.index("need-of-the-call") < visible.index('id="todo"')
+    assert visible.index(">call</th>") < visible.index(">attempts</th>")
     assert visible.count("remedy-for-no-timeout") == 1
     assert "&lt;b&gt;last-call" in visible
 
