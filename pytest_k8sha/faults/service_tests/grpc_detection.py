@@ -121,9 +121,14 @@ def _remedy_for_call(result: Result, *, is_health_check: bool) -> str:
         return "leave out `expect`, or give a text that the serialized response contains"
     if status in {"UNAUTHENTICATED", "PERMISSION_DENIED"}:
         return 'pass credentials as metadata, such as headers={"authorization": "Bearer …"}'
-    if is_health_check and status in {"UNIMPLEMENTED", "NOT_FOUND"}:
+    if is_health_check and status == "NOT_FOUND":
         return (
-            "the server does not report its health through grpc.health.v1.Health: "
+            "the health service does not know the requested service name: pass "
+            "request=HealthCheckRequest(service=NAME).SerializeToString() with a name that the server registers"
+        )
+    if is_health_check and status == "UNIMPLEMENTED":
+        return (
+            "the server has no health service (grpc.health.v1.Health): "
             f"give one of its read-only methods as the path, /PACKAGE.SERVICE/METHOD; {_REQUEST_HINT}"
         )
     if is_health_check:
