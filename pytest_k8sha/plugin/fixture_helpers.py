@@ -117,6 +117,9 @@ class Applier:
         if images:
             objects = replaced(objects, images)
 
+        # For all objects at once, so that the progress lines know the total.
+        self._cluster.node_images.load_named(objects)
+
         for manifest in objects:
             object_namespace = namespace or manifest["metadata"].get("namespace", "")
             if not object_namespace and self._namespaced(manifest):

@@ -94,6 +94,9 @@ class Terminal:
         tr.write_sep("=", "clusters (k8sha)")
         results = self.results
         closing = []
+        if results.model and results.model.carried_over:
+            count = f"{results.model.carried_over} of {len(results.model.results)}"
+            closing.append(f"results from earlier runs in the same record: {count}")
         if results.nothing_evaluated:
             closing.append("no check was evaluated, so nothing is proved; the exit code is 5")
         if self.session.kept and self.session.staying:

@@ -155,7 +155,7 @@ def test_the_header_names_only_the_runs_whose_results_count(inner: Inner) -> Non
     inner.write("def test_a(run): pass\ndef test_b(run): pass\n")
     inner.run()
     inner.run()
-    inner.run("-k", "test_b")
+    last = inner.run("-k", "test_b")
 
     first, second, third = (start["run"] for start in inner.lines("run.start"))
     header, _, rest = inner.record.with_name("index.html").read_text().partition("</header>")
@@ -163,6 +163,7 @@ def test_the_header_names_only_the_runs_whose_results_count(inner: Inner) -> Non
     assert first in rest
     assert header.index(third) < header.index(second)
     assert "includes 1 result " in header
+    last.stdout.fnmatch_lines(["*earlier runs*1 of 2"])
 
 
 def test_help(inner: Inner) -> None:
