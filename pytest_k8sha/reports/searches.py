@@ -14,7 +14,9 @@ if TYPE_CHECKING:
 
 TABLE = "dependencies"
 """The table of a search that has a row for each call."""
-COLUMNS = ("call", "operation", "dependency", "test fails on", "timeout", "attempts")
+FAILING_FAULTS = "test fails on"
+"""A column that only the tables of a search have."""
+COLUMNS = ("call", "operation", "calls", "dependency", FAILING_FAULTS, "timeout", "attempts")
 """The order of the columns in the tables of a search. A record sorts them by name."""
 
 

@@ -143,7 +143,7 @@ def _starting_with(first: Sequence[str], keys: Sequence[str]) -> list[str]:
 def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
     """Returns a truth table with its grid and its mismatches first, and any other table as it is."""
     keys = list(dict.fromkeys(key for row in rows[:ROWS_SHOWN] for key in row))
-    if "call" in keys:
+    if searches.FAILING_FAULTS in keys:
         keys = _starting_with(searches.COLUMNS, keys)
 
     columns = _starting_with(FIRST, keys)[:COLUMNS_SHOWN]

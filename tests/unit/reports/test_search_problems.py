@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.faults.calls.findings import REMEDIES
+from pytest_k8sha.faults.calls.problems import REMEDIES
 from pytest_k8sha.plugin.search_problems import record_problem
 from pytest_k8sha.reports import searches, threshold
 from pytest_k8sha.reports.exports import as_sarif
@@ -45,7 +45,10 @@ def search(found, test="test_order", namespace="k8sha-test-0123456789", seen="it
             replay=f"pytest t.py::{test} --k8sha-break='{call} hang'",
         )
 
-    rows = [{"attempts": "1", "call": call, "dependency": "need-of-the-call"} for _, call in found]
+    rows = [
+        {"attempts": "1", "call": call, "dependency": "need-of-the-call", "test fails on": "hang"}
+        for _, call in found
+    ]
     findings = [finding.as_dict() for finding in judge.findings]
     return failed_test(findings, test, tables={"dependencies": rows})
 
