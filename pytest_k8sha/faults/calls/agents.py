@@ -59,8 +59,10 @@ class Agents:
         new = sorted(set(nodes) - self.sessions.keys())
         if not new:
             return
+
+        self._provide_image(new)
         if not self._namespace:
-            self._prepare()
+            self._upload_source()
 
         pods = [helper_pods.create(cluster.client, self._pod(node)) for node in new]
         helper_pods.wait_for(
@@ -79,16 +81,29 @@ class Agents:
         for node in new:
             self._await_first_answer(node)
 
-    def _prepare(self) -> None:
-        """Provides the image, and a namespace with the proxy's source."""
-        cluster = self._cluster
-        ensure = getattr(cluster.provider, "ensure_image", None)
-        if ensure:
-            try:
-                ensure(cluster.state, self._image)
-            except NotEvaluated as error:
-                raise NotEvaluated(f"the proxy {error}", remedy=_IMAGE_REMEDY) from error
+    def _provide_image(self, nodes: Collection[str]) -> None:
+        """Has the provider copy the image to the nodes, if it can and they lack it."""
+        ensure = getattr(self._cluster.provider, "ensure_image", None)
+        # The provider runs a command on every node, which takes far longer than reading a status.
+        if not ensure or all(map(self._reports_image, nodes)):
+            return
 
+        try:
+            ensure(self._cluster.state, self._image)
+        except NotEvaluated as error:
+            raise NotEvaluated(f"the proxy {error}", remedy=_IMAGE_REMEDY) from error
+
+    def _reports_image(self, node_name: str) -> bool:
+        node = self._cluster.resource("v1", "Node").get(node_name)
+        images = value_at(node, "status.images") or []
+
+        # A node reports each image with its registry.
+        spellings = {prefix + self._image for prefix in ("", "docker.io/", "docker.io/library/")}
+        return any(spellings.intersection(image.get("names") or []) for image in images)
+
+    def _upload_source(self) -> None:
+        """Creates the proxy's namespace, with a ConfigMap for each Python package."""
+        cluster = self._cluster
         level = {
             f"pod-security.kubernetes.io/{mode}": "privileged"
             for mode in ("enforce", "warn", "audit")

@@ -90,16 +90,38 @@ CRASHED = {"containerStatuses": [{"state": {"terminated": {"exitCode": 1, "messa
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
 
-@pytest.mark.parametrize("status", [CRASHED, READY], ids=["before it is ready", "afterwards"])
-def test_an_image_whose_python_fails_is_named_with_a_remedy(monkeypatch, status):
-    pod = {"metadata": {"name": "proxy", "namespace": "proxy"}, "status": status}
-    cluster = MagicMock()
-    cluster.client.resource().create.return_value = pod
-    cluster.resource().get.return_value = pod
+@pytest.fixture
+def session(monkeypatch):
     session = MagicMock()
-    session.ask.side_effect = CommandEnded("python3", 1, TRACEBACK)
+    session.ask.return_value = (b"", b"{}")
     monkeypatch.setattr(agents, "ExecSession", lambda *_: session)
     monkeypatch.setenv("K8SHA_PROXY_IMAGE", "tiny:1")
+    return session
+
+
+def cluster_with(status):
+    """Returns a cluster in which each pod and node has this status."""
+    item = {"metadata": {"name": "proxy", "namespace": "proxy"}, "status": status}
+    cluster = MagicMock()
+    cluster.client.resource().create.return_value = item
+    cluster.resource().get.return_value = item
+    return cluster
+
+
+@pytest.mark.usefixtures("session")
+@pytest.mark.parametrize(
+    ("reported", "is_copied"), [("docker.io/library/tiny:1", False), ("localhost/tiny:1", True)]
+)
+def test_the_image_is_copied_unless_the_node_reports_it(reported, is_copied):
+    cluster = cluster_with({**READY, "images": [{"names": [reported]}]})
+    agents.Agents(cluster).start(["worker"])
+    assert cluster.provider.ensure_image.called == is_copied
+
+
+@pytest.mark.parametrize("status", [CRASHED, READY], ids=["before it is ready", "afterwards"])
+def test_an_image_whose_python_fails_is_named_with_a_remedy(session, status):
+    cluster = cluster_with(status)
+    session.ask.side_effect = CommandEnded("python3", 1, TRACEBACK)
 
     with pytest.raises(NotEvaluated, match=r"tiny:1.*ctypes") as caught:
         agents.Agents(cluster).start(["worker"])
