@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.faults.calls.agent import http2
 from pytest_k8sha.faults.calls.agent.headers import Decoder, Header, encode
+from pytest_k8sha.faults.calls.agent.peer import Peer, ProtocolError, Socket
 from pytest_k8sha.faults.probes.protocols import LONGEST, Address, connect
 
 if TYPE_CHECKING:
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 # Frame types, and their flag.
 _SETTINGS = 0x4
 _PING = 0x6
-_GOAWAY = 0x7
 _ACK = 0x1
 
 # Settings.
@@ -54,26 +54,30 @@ def serialize(headers: list[Header], body: bytes) -> bytes:
 async def send(address: Address, request: bytes, tls: ssl.SSLContext | None) -> Response:
     """Sends the result of `serialize`. Raises `OSError` unless the server completes its response."""
     reader = asyncio.StreamReader()
-    transport, _ = await connect(address, lambda: asyncio.StreamReaderProtocol(reader), tls)
+    transport, protocol = await connect(address, lambda: asyncio.StreamReaderProtocol(reader), tls)
+    writer = asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
+
+    async def connected() -> Socket:
+        return reader, writer
+
     try:
         transport.write(request)
-        return await _receive(reader, transport)
+        return await _receive(Peer(connected), transport)
     finally:
         transport.abort()
 
 
-async def _receive(reader: asyncio.StreamReader, transport: asyncio.Transport) -> Response:
-    try:
-        start = await reader.readexactly(_FRAME_HEADER_SIZE)
-    except asyncio.IncompleteReadError:
-        raise ConnectionResetError("closed without an answer") from None
+async def _receive(server: Peer, transport: asyncio.Transport) -> Response:
+    while len(server.buffer) < _FRAME_HEADER_SIZE:
+        if not await server.receive():
+            raise ConnectionResetError("closed without an answer")
 
-    if not http2.is_settings(start):
-        raise http2.ProtocolError("the server does not use HTTP/2")
+    if not http2.is_settings(bytes(server.buffer)):
+        raise ProtocolError("the server does not use HTTP/2")
 
     response = Response()
     decoder = Decoder()
-    async for frame in http2.frames(reader, start):
+    async for frame in http2.frames(server):
         if frame.stream != _STREAM:
             _handle_connection_frame(frame, transport)
             continue
@@ -97,9 +101,9 @@ def _handle_connection_frame(frame: http2.Frame, transport: asyncio.Transport) -
         transport.write(_frame(_SETTINGS, _ACK, 0, b""))
     elif frame.type == _PING:
         transport.write(_frame(_PING, _ACK, 0, _payload(frame)))
-    elif frame.type == _GOAWAY:
+    elif frame.type == http2.GOAWAY:
         # A server that shuts down gracefully still answers the streams up to this one.
-        last_stream = int.from_bytes(_payload(frame)[:4], "big")
+        last_stream = frame.first_number
         if last_stream < _STREAM:
             raise ConnectionResetError("the server refused the request with GOAWAY")
 
