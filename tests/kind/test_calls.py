@@ -71,11 +71,7 @@ def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
 
 def problems_of(result):
     """Returns the command that replays each problem, by its cause code and its call."""
-    commands = {}
-    for finding in result["findings"]:
-        command = re.search(r"`(pytest .*)`", finding["remedy"])[1]
-        commands[finding["code"], finding["subject"]] = command
-    return commands
+    return {(item["code"], item["subject"]): item["replay"] for item in result["findings"]}
 
 
 def test_an_invariant_finds_the_half_finished_order_and_the_double_charge(team):

@@ -146,6 +146,8 @@ def _common_pattern(one: str, other: str) -> str | None:
     other_method, _, other_path = other.partition(" ")
     if method != other_method or path.count("/") != other_path.count("/"):
         return None
+    if path.endswith("/") != other_path.endswith("/"):  # `*` does not match an empty segment
+        return None
 
     pairs = zip(path.split("/"), other_path.split("/"), strict=True)
     segments = [left if left == right else "*" for left, right in pairs]
