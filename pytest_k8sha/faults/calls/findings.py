@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.faults.calls.operations import affected_operation
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import HTTP, NotReady, Run, dependencies
 from pytest_k8sha.faults.calls.violations import Violations
@@ -99,7 +100,7 @@ class Findings:
         )
         if fault.action not in countable or fault.dependency in self.search.background:
             return []
-        if run.is_selective:  # the other calls of the dependency would count as attempts
+        if fault.nth:  # it does not fail every attempt
             return []
 
         counts = run.counts.copy()
@@ -110,6 +111,13 @@ class Findings:
             for other, count in counts.items()
             if other in before.counts
         }
+
+        # The dependency may have other operations, which the failed request does not reach.
+        operation = affected_operation(run, self.search.operations)
+        if operation and operation.name and operation.calls_in(before):
+            attempts = [call for call in run.hits(fault) if call.outcome != "reset"]
+            growth[fault.dependency] = len(attempts) / len(operation.calls_in(before))
+
         chain = [fault.dependency] if fault.dependency in growth else []
         while chain and (
             outer := [
@@ -241,7 +249,7 @@ class Findings:
 
         dependency, innermost_attempts = chain[0]
         if innermost_attempts > 1:
-            total = run.counts[dependency] // self.search.parent(run).counts[dependency]
+            total = math.prod(count for _, count in retrying)
             factors = ", ".join(
                 f"{d.caller} tries {d.target} {count} times" for d, count in retrying
             )

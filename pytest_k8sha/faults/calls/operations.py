@@ -102,6 +102,12 @@ def operation_of(call: Call, operations: Iterable[Operation]) -> Operation | Non
     return min(matching, key=lambda operation: operation.pattern.count("*"), default=None)
 
 
+def affected_operation(run: Run, operations: list[Operation]) -> Operation | None:
+    """Returns the operation that the last fault of a run affected, if it affected only one."""
+    affected = {operation_of(call, operations) for call in run.hits(run.faults[-1])}
+    return affected.pop() if len(affected) == 1 else None
+
+
 def short_name(pattern: str) -> str:
     """Returns a gRPC method without its service, and an HTTP operation as it is."""
     if " " in pattern:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.calls.invariants import describe_error
-from pytest_k8sha.faults.calls.operations import Operation, operation_of, short_name
+from pytest_k8sha.faults.calls.operations import Operation, affected_operation, short_name
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import Faults, Run, describe
 
@@ -110,10 +110,7 @@ class Violations:
         return bool(runs) and not any(run.failed for run in runs)
 
     def _operation(self, run: Run) -> Operation | None:
-        """Returns the operation that the last fault affected, if it affected only one."""
-        hits = run.hits(run.faults[-1])
-        operations = {operation_of(call, self.search.operations) for call in hits}
-        return operations.pop() if len(operations) == 1 else None
+        return affected_operation(run, self.search.operations)
 
     def _problem(self, run: Run) -> Problem:
         if not run.drops_response:

@@ -163,6 +163,13 @@ def test_each_flaw_is_one_problem_that_its_fault_replays(checkout, problem):
     assert found(searched(Shop(checkout), replay=replay)) == {problem}
 
 
+def test_attempts_are_counted_for_each_operation():
+    rows = summary.rows(searched(Shop(checkout_with())))
+
+    attempts = {row["call"]: row["attempts"] for row in rows}
+    assert attempts == {"orders -> shipping": "2", "orders -> payments": "2"}
+
+
 def test_a_retry_that_follows_only_a_timeout_is_found():
     findings = searched(Shop(checkout_with({"retry_on": TimeoutError})))
 
