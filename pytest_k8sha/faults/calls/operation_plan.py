@@ -102,8 +102,9 @@ class OperationPlan:
         if operation.protocol in HTTP and not operation.is_read:
             return True
 
-        # A call that looks like a read may still change something, but only an invariant would notice.
-        return self.has_invariants and number == 1
+        # A GET request or a TCP connection may still change something, but only an invariant would notice.
+        may_write = operation.protocol == "tcp" or operation.pattern.startswith("GET ")
+        return may_write and self.has_invariants and number == 1
 
     def _lost_responses(self, operation: Operation, number: int) -> Iterator[CallFault]:
         fault = CallFault(operation.dependency, "drop-response", "", operation.name, number)

@@ -13,8 +13,8 @@ from pytest_k8sha.faults.calls.runs import HTTP, Run
 if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.fault import Call, Dependency
 
-_READ = re.compile(r"(?:GET|HEAD|OPTIONS) |\S+/(?:Get|List)(?![a-z])")
-"""The safe methods of HTTP, and the standard methods by which a gRPC API reads."""
+_READ = re.compile(r"(?:GET|HEAD|OPTIONS) |\S+/(?:Get|List)(?![a-z]|Or[A-Z]|And[A-Z])")
+"""The safe methods of HTTP, and the standard methods by which a gRPC API reads. ``GetOrCreate`` is not one."""
 
 
 @dataclass(frozen=True)
