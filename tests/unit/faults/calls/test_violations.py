@@ -238,7 +238,7 @@ def test_path_segments_that_change_between_runs_are_one_id():
 
 
 def test_a_loop_takes_few_runs_and_the_calls_left_out_are_named():
-    findings = searched(Shop(lambda shop: [shop.call(QUOTE) for _ in range(50)]))
+    findings = searched(Shop(lambda shop: [shop.call(("stock", "PUT /*")) for _ in range(50)]))
 
     assert {faults[0].nth for faults in findings.search.results} == {0, 1, 2, 50}
     assert "3 to 49" in untried(findings)
