@@ -288,7 +288,7 @@ def write_night(
         with Record(path, f"r{night.name}") as record:
             record.append("run.start", {"clusters": [name], "tool_version": __version__})
             record.append("cluster", cluster)
-            for check in _read_only_checks():
+            for check in _checks():
                 if full_size or check["id"] == REPLICAS:
                     record.append("result", {**_result(check, day), "cluster": name})
 
@@ -307,18 +307,19 @@ def write_night(
 
 
 @cache
-def _read_only_checks() -> list[dict[str, Any]]:
-    index = json.loads(Path(rules.__file__).with_name("check_index.json").read_text())
-    return [
-        check
-        for check in index
-        if check["impact"] == "observe" and ".systems." not in check["function"]
-    ]
+def _checks() -> list[dict[str, Any]]:
+    return json.loads(Path(rules.__file__).with_name("check_index.json").read_text())
 
 
 def _result(check: dict[str, Any], day: date) -> dict[str, Any]:
     """Returns the result of a check for all workloads. The suggestions about images change every week."""
     name = check["id"]
+    texts = {
+        key: check.get(key) for key in ("title", "severity", "impact", "why", "remedy", "controls")
+    }
+    if check["impact"] != "observe":
+        return result(name, reason="a nightly run only reads", **texts)
+
     week = day.isocalendar().week
     findings = []
     for number, workload in enumerate(WORKLOADS):
@@ -329,7 +330,6 @@ def _result(check: dict[str, Any], day: date) -> dict[str, Any]:
         else:
             findings.append(finding(workload, rule=check["title"]))
 
-    texts = {key: check[key] for key in ("title", "severity", "why", "remedy")}
     return result(name, *findings, reason="", **texts)
 
 

@@ -22,6 +22,8 @@ ENVELOPE = "statement.dsse.json"
 PUBLIC_KEY = "public-key.pem"
 MAX_BYTES = limits.EVIDENCE_SIZE
 """The maximum total size of the unpacked files."""
+_COMPRESSION = 3
+"""The default level of gzip takes nearly three times as long for a year of records, and saves little."""
 
 
 class Damaged(UsageError):
@@ -68,7 +70,7 @@ def write(files: Mapping[str, bytes], path: Path) -> None:
         with (
             _files.replacing(path, mode=0o644) as part,
             part.open("wb") as file,
-            tarfile.open(path.name, "w:gz", file, compresslevel=6) as tar,
+            tarfile.open(path.name, "w:gz", file, compresslevel=_COMPRESSION) as tar,
         ):
             for name, content in sorted(files.items()):
                 member = tarfile.TarInfo(f"{folder}/{name}")

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from functools import cached_property
-from itertools import filterfalse, groupby, islice
+from itertools import groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
@@ -21,14 +21,23 @@ from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
-from pytest_k8sha.reports.merge import merge, merge_files
-from pytest_k8sha.reports.model import severity_rank
+from pytest_k8sha.reports.merge import merge
+from pytest_k8sha.reports.model import Digest, severity_rank
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.model import Digest, ReportModel, Totals
+    from pytest_k8sha.reports.model import ReportModel, Totals
 
 SARIF = "findings.sarif"
 """The report of a night that says which findings were accepted. Records do not contain exceptions."""
+
+_DECIDING_FIELDS = {
+    "run.start": ("clusters", "namespaces", "teams", "tool_version"),
+    "cluster": ("name", "uid", "source_uid", "made", "provider", "problem", "unjudged"),
+    "result": ("nodeid", "verdict", "subjects", "unfinished", "reason_code", "cause", "left_out"),
+    "run.end": ("interrupted", "other_failures"),
+}
+"""By kind of line, the fields that decide whether a run is complete, and which problems it has."""
+_FINDING_FIELDS = ("subject", "verdict", "code", "suggestion", "purpose")
 
 State = Literal["checked", "the run broke", "damaged record", "only on a test cluster", "no record"]
 
@@ -200,18 +209,24 @@ def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
     """Evaluates the runs of one cluster, and follows its problems from night to night."""
     # Separate trackers, so that a test cluster of the same name closes no problem of the cluster in use.
     trackers: dict[bool, Tracker] = {}
+    model = None
     previous = None
     for run in runs:
-        model = _evaluate(run, nights.damaged)
-        if model is None:
+        records = _read_records(run, nights.damaged)
+        if not records:
             continue
 
-        # Grouping findings into problems takes most of the time, and most nights are like the one before.
-        outcomes = (run.on_test_cluster, _outcomes(model))
-        if outcomes != previous:
-            tracker = trackers.setdefault(run.on_test_cluster, Tracker())
-            tracker.add(str(run.day), run.started, merge_files(run.paths))
+        # Loading results and grouping them into problems is slow, and most nights are like the one before.
+        outcomes = _outcomes(records)
+        has_changed = outcomes != previous
         previous = outcomes
+        if model is None or has_changed:
+            model = merge(records)
+
+        _evaluate(run, model)
+        if has_changed and run.state == "checked":
+            tracker = trackers.setdefault(run.on_test_cluster, Tracker())
+            tracker.add(str(run.day), run.started, model)
 
     if len(trackers) > 1:
         del trackers[True]
@@ -225,69 +240,58 @@ def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
             nights.problems += as_problems(case, tracker.nights)
 
 
-def _without_passed_subjects(path: Path) -> hash_chain.RecordFile:
-    """Reads and verifies a record. Drops the passed subjects, which are slow to load; results still count them."""
-    record = hash_chain.read(path)
-    for line in record.lines:
-        findings = line["data"].get("findings")
-        if line["kind"] == "result" and isinstance(findings, list):
-            findings[:] = filterfalse(_has_passed, findings)
-    return record
-
-
-def _has_passed(finding: object) -> bool:
-    return isinstance(finding, dict) and finding.get("verdict") == "passed"
-
-
 @garbage_collection.paused()
-def _evaluate(run: NightlyRun, damaged: dict[Path, str]) -> ReportModel | None:
-    """Fills in a run from its records. Returns their content, unless the run broke or a record is damaged."""
-    try:
-        model = merge(map(_without_passed_subjects, run.paths))
-    except UsageError as error:
-        problems = dict.fromkeys(run.paths, error.problem)
-    else:
-        problems = {
-            digest.path: digest.problems[0] for digest in model.digests if not digest.verified
-        }
+def _read_records(run: NightlyRun, damaged: dict[Path, str]) -> list[hash_chain.RecordFile]:
+    """Reads and verifies the records of a run. If one is damaged, marks the run and returns none."""
+    records = []
+    for path in run.paths:
+        try:
+            record = hash_chain.read(path)
+        except UsageError as error:
+            damaged[path] = error.problem
+            continue
 
-    if problems:
-        damaged.update(problems)
+        if record.intact:
+            records.append(record)
+            run.digests.append(Digest(path, record.head, record.length, verified=True, problems=()))
+        else:
+            damaged[path] = str(record.problems[0])
+
+    reasons = [damaged[path] for path in run.paths if path in damaged]
+    if reasons:
         run.state = "damaged record"
-        run.reason = "; ".join(problems.values())
-        return None
+        run.reason = "; ".join(reasons)
+        return []
+    return records
 
-    run.digests = model.digests
+
+def _evaluate(run: NightlyRun, model: ReportModel) -> None:
+    """Fills in the results of a run, or why it broke."""
     defects = [cluster.problem for cluster in model.missing] or threshold.unproved(model)
     if defects:
         run.state = "the run broke"
         run.reason = "; ".join(defects)
-        return None
+        return
 
     run.on_test_cluster = any(is_test_cluster(cluster.facts) for cluster in model.clusters)
     run.totals = model.totals
     run.has_open_checks = any(map(threshold.is_open, model.results))
     run.filter_notice = model.filter_notice
-    return model
 
 
-def _outcomes(model: ReportModel) -> set[tuple[object, ...]]:
-    """Returns what decides whether a problem opens or closes, without times and measurements."""
-    outcomes: set[tuple[object, ...]] = {cluster.uids for cluster in model.clusters}
-    for result in model.results:
-        outcomes.add((result.name, result.verdict, result.unfinished, *result.subjects.items()))
-        for finding in result.findings:
-            cause = finding.code or finding.seen
-            outcomes.add(
-                (
-                    result.name,
-                    finding.subject,
-                    finding.verdict,
-                    cause,
-                    finding.suggestion,
-                    finding.purpose,
-                )
-            )
+def _outcomes(records: list[hash_chain.RecordFile]) -> list[object]:
+    """Returns the content of a run without its times, texts and measurements."""
+    outcomes: list[object] = []
+    for record in records:
+        outcomes.append(record.length)
+        for line in record.lines:
+            data = line["data"]
+            fields = _DECIDING_FIELDS.get(line["kind"], ())
+            outcomes.append([line["kind"], *map(data.get, fields)])
+
+            for finding in data.get("findings") or ():
+                if finding.get("verdict") != "passed":
+                    outcomes.append(list(map(finding.get, _FINDING_FIELDS)))
     return outcomes
 
 
