@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
@@ -10,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha import __version__
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills import inputs
 from pytest_k8sha.drills.spec import DrillSpec, Location, SiteLoss, Step, step_id, walk
 
 if TYPE_CHECKING:
@@ -109,8 +109,16 @@ class Drill:
             if location[0] == "steady_state"
         ]
 
-    def plan(self) -> drill_record.Plan:
-        """Returns the first entry of the record: what the drill is going to do and to measure."""
+    def recorded_path(self, path: Path) -> str:
+        """Returns a file's path for the record: relative to the drill's folder, so that it is the same in every clone."""
+        folder = self.path.parent
+        absolute = path.parent.resolve() / path.name
+        if os.path.commonpath([absolute, folder]) == os.sep:  # such as a program in /usr/bin
+            return str(absolute)
+        return os.path.relpath(absolute, folder)
+
+    def plan(self, inputs: tuple[drill_record.InputFile, ...] | None = None) -> drill_record.Plan:
+        """Returns the first entry of the record: what the drill is going to read, to do and to measure."""
         spec = self.spec
         copied = {
             "scenario",
@@ -143,7 +151,7 @@ class Drill:
             tool_version=__version__,
             objectives=tuple(map(self.planned_objective, self.objectives)),
             steps=tuple(steps),
-            inputs=inputs.collect(self),
+            inputs=inputs,
             held_on=spec.held.date if spec.held else None,
             held_for=spec.held.duration if spec.held else None,
         )
@@ -169,7 +177,7 @@ class Drill:
             relation=clause.relation,
             unit=clause.unit,
             source=source,
-            source_file=inputs.name_of(file, self),
+            source_file=self.recorded_path(file),
             bia_limit=self.bia_limits.get(name),
         )
 

@@ -44,7 +44,7 @@ def collect(drill: Drill) -> tuple[InputFile, ...]:
         if not isfile(path):
             continue
 
-        name = name_of(path, drill)
+        name = drill.recorded_path(path)
         if name not in purposes or purpose == CREDENTIALS:
             purposes[name] = purpose
 
@@ -62,15 +62,6 @@ def changed(drill: Drill, recorded: Iterable[InputFile]) -> list[str]:
         if digests.describe(drill.path.parent / file.path, file.path, file.purpose) != file:
             paths.append(file.path)
     return paths
-
-
-def name_of(path: Path, drill: Drill) -> str:
-    """Returns a file's name in the record: relative to the drill's folder, so that it is the same in every clone."""
-    folder = drill.path.parent
-    absolute = path.parent.resolve() / path.name
-    if os.path.commonpath([absolute, folder]) == os.sep:  # such as a program in /usr/bin
-        return str(absolute)
-    return os.path.relpath(absolute, folder)
 
 
 def _of_drill(drill: Drill) -> _Files:

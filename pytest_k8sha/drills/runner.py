@@ -76,7 +76,7 @@ class Runner:
         record.
         """
         drill = self.drill
-        plan = drill.plan()
+        plan = drill.plan(inputs.collect(drill))
         folder = RunFolder.create(Settings.from_environment())
         drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
         out = killed.out if killed else self._out / "drills" / drill_id

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.disaster_recovery.continuity import drill_record
 from pytest_k8sha.drills import files
+from pytest_k8sha.drills.inputs import collect
 from pytest_k8sha.reports.drill_changes import compare
 from tests.drill_files import drill_file
 from tests.unit.drill_sample import write_drill
@@ -29,7 +30,8 @@ def write(folder: Path, contents: dict[str, str]) -> None:
 
 
 def plan(folder: Path, body: str) -> drill_record.Plan:
-    return files.load(drill_file(folder, body)).plan()
+    drill = files.load(drill_file(folder, body))
+    return drill.plan(collect(drill))
 
 
 def test_each_file_has_a_digest_and_each_objective_a_source(tmp_path: Path) -> None:
