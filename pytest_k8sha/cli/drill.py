@@ -64,6 +64,7 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     """
     from datetime import timedelta
 
+    from pytest_k8sha.drills import inputs
     from pytest_k8sha.drills.spec import step_id, walk
 
     loaded = _load(file, cluster, fleet)
@@ -80,7 +81,7 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
         actions = {id_: action for id_, *_, action in rows}
         console.dump(
             {
-                "plan": loaded.plan().model_dump(),
+                "plan": loaded.plan(inputs.collect(loaded)).model_dump(),
                 "actions": actions,
                 "planned": planned,
                 "longest": longest,

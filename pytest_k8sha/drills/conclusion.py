@@ -87,10 +87,10 @@ def _record_service_back(context: Context, fault: Fault, recovery: Interval) -> 
     elif is_rto_unbounded and removal < back + monitor.stable:
         text = "not yet stable when the drill removed the fault"
     else:
-        meanwhile = [
-            later.name for later in monitor.faults if 0 < later.start - fault.start < recovery.lo
-        ]
-        text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
+        text = f"{recovery.rounded()} s after {fault.name}"
+        for later in monitor.faults:
+            if 0 < later.start - fault.start < recovery.lo:
+                text += f", and after {later.name}"
 
     context.recorder.event(
         "service back", text, fault=fault.name, at=back, after_removal=after_removal

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 from pathlib import Path
 
@@ -13,6 +14,9 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import InputFile
 CREDENTIALS = "credentials"
 """The purpose of a file that is known to hold secrets."""
 
+MAX_SIZE = 1024**3
+"""A larger file is not read, because it would delay the drill."""
+
 _SEARCHED_SIZE = 4 * 1024 * 1024
 """A larger file, such as a backup, is not searched for secrets."""
 _SECRET_NAME = re.compile(
@@ -22,16 +26,23 @@ _SECRET_NAME = re.compile(
 
 def describe(path: Path, name: str, purpose: str) -> InputFile:
     """Returns the entry of a file for the record, where it is called ``name``."""
+    if _valid_text(name) != name:  # the file could not be found again by the name in the record
+        return not_read(name, purpose)
+
     secret = InputFile(path=name, purpose=purpose, kind="secret")
     if purpose == CREDENTIALS or _SECRET_NAME.fullmatch(path.name.lower()):
         return secret
 
     try:
+        # Reading a device or a pipe could block.
+        if not path.is_file() or path.stat().st_size > MAX_SIZE:
+            return not_read(name, purpose)
+
         text = _text(path)
         with path.open("rb") as file:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
     except OSError:
-        return InputFile(path=name, purpose=purpose, kind="unreadable")
+        return not_read(name, purpose)
 
     # One YAML document at a time: otherwise a Secret would also mask the data of a ConfigMap in the same file.
     documents = re.split(r"(?m)^(?=---\s)", text)
@@ -43,6 +54,16 @@ def describe(path: Path, name: str, purpose: str) -> InputFile:
     if _may_be_bare_secret(path, text):
         return secret
     return InputFile(path=name, purpose=purpose, sha256=digest)
+
+
+def not_read(name: str, purpose: str) -> InputFile:
+    """Returns the entry of a file or folder that is too large, or that cannot be read."""
+    return InputFile(path=_valid_text(name), purpose=purpose, kind="unreadable")
+
+
+def _valid_text(name: str) -> str:
+    """Escapes the bytes of a file name that are not UTF-8."""
+    return os.fsencode(name).decode(errors="backslashreplace")
 
 
 def _text(path: Path) -> str:

@@ -110,7 +110,7 @@ class Drill:
         ]
 
     def recorded_path(self, path: Path) -> str:
-        """Returns a file's path for the record: relative to the drill's folder, so that it is the same in every clone."""
+        """Returns a file's path relative to the drill's folder, so that it is the same in every clone."""
         folder = self.path.parent
         absolute = path.parent.resolve() / path.name
         if os.path.commonpath([absolute, folder]) == os.sep:  # such as a program in /usr/bin
@@ -163,11 +163,8 @@ class Drill:
 
         source = "drill"
         file = self.path
-        if (
-            self.spec.bia
-            and name in self.bia_limits
-            and getattr(self.spec.objectives, name) is None
-        ):
+        is_from_bia = name in self.bia_limits and getattr(self.spec.objectives, name) is None
+        if self.spec.bia and is_from_bia:
             source = "bia"
             file = self.path.parent / self.spec.bia
 

@@ -1,21 +1,22 @@
 """Lists the files that a drill reads, so that its record shows what was tested."""
 
 # An argument of a command may be too long for a path. `Path.is_file` then raises, and `os.path` does not.
-# ruff: noqa: PTH112, PTH113
+# ruff: noqa: PTH110, PTH112, PTH113, PTH114
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import pairwise
-from os.path import isdir, isfile
+from os.path import exists, isdir, isfile, islink
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs.sources import CHART
-from pytest_k8sha.core import plan_file
+from pytest_k8sha.core import clock, plan_file
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import digests
@@ -31,37 +32,74 @@ if TYPE_CHECKING:
 _Files = Iterator[tuple[Path, str]]
 """Paths, each with what the drill uses it for."""
 
+MAX_FOLDER_ENTRIES = 2000
+"""A folder with more files and subfolders is listed without them."""
+MAX_SECONDS = 30.0
+"""After this time, the remaining files are listed without a digest."""
+
 _ARGUMENT = "argument of a command"
+_IMAGE_BUILD = "image build"
+_BACKUP = "backup"
 _MANIFEST_OPTIONS = {"-f", "--filename", "-k", "--kustomize"}
 _GENERATED_FOLDERS = {"__pycache__", "node_modules", "k8sha-out"}
 
 
 def collect(drill: Drill) -> tuple[InputFile, ...]:
     """Returns each file that a drill refers to with its digest, sorted by path."""
-    purposes: dict[str, str] = {}
-    for path, purpose in _of_drill(drill):
-        # Reading a device or a pipe could block.
-        if not isfile(path):
-            continue
+    purposes = _purposes(drill)
+    deadline = clock.now() + MAX_SECONDS
 
-        name = drill.recorded_path(path)
-        if name not in purposes or purpose == CREDENTIALS:
-            purposes[name] = purpose
+    # Backups and build contexts come last, so that they cannot use up the time of the manifests.
+    names = sorted(purposes, key=lambda name: purposes[name] in {_BACKUP, _IMAGE_BUILD})
 
-    purposes.pop(drill.path.name, None)  # the record has its digest already
-    folder = drill.path.parent
-    return tuple(digests.describe(folder / name, name, purposes[name]) for name in sorted(purposes))
+    files = []
+    for name in names:
+        if clock.now() < deadline:
+            files.append(digests.describe(drill.path.parent / name, name, purposes[name]))
+        else:
+            files.append(digests.not_read(name, purposes[name]))
+    return tuple(sorted(files, key=lambda file: file.path))
 
 
-def changed(drill: Drill, recorded: Iterable[InputFile]) -> list[str]:
-    """Returns the paths of the recorded files that have changed or are gone."""
+def changed(before: Iterable[InputFile], after: Iterable[InputFile]) -> list[str]:
+    """Returns the paths of the files that were added or removed, or that have another digest."""
+    old = {file.path: file.sha256 for file in before}
+    new = {file.path: file.sha256 for file in after}
+
+    paths = old.keys() ^ new.keys()
+    for path in old.keys() & new.keys():
+        if old[path] and new[path] and old[path] != new[path]:
+            paths.add(path)
+    return sorted(paths)
+
+
+def changed_while_running(drill: Drill, at_start: Iterable[InputFile]) -> list[str]:
+    """Returns the paths of the files that no longer have their digest from the start."""
     paths = []
-    for file in recorded:
-        if file.purpose == _ARGUMENT:  # it may be the command's output
+    for file in at_start:
+        # An argument may be the command's output, and images are built before the first step.
+        if not file.sha256 or file.purpose in {_ARGUMENT, _IMAGE_BUILD}:
             continue
         if digests.describe(drill.path.parent / file.path, file.path, file.purpose) != file:
             paths.append(file.path)
     return paths
+
+
+def _purposes(drill: Drill) -> dict[str, str]:
+    """Returns what each file is used for, by its path in the record."""
+    purposes: dict[str, str] = {}
+    for path, purpose in _of_drill(drill):
+        # A folder is yielded only if its files could not be listed.
+        if not (isfile(path) or isdir(path)):
+            continue
+
+        name = drill.recorded_path(path)
+        is_incidental = purposes.get(name) in {_ARGUMENT, _IMAGE_BUILD}
+        if name not in purposes or is_incidental or purpose == CREDENTIALS:
+            purposes[name] = purpose
+
+    purposes.pop(drill.path.name, None)  # the record has its digest already
+    return purposes
 
 
 def _of_drill(drill: Drill) -> _Files:
@@ -95,16 +133,23 @@ def _of_cluster(order: ClusterOrder, folder: Path) -> _Files:
     for path in order.apply:
         yield from _of_manifests(path)
     for context in order.build.values():
-        yield from _below(context, "image build")
+        yield from _below(context, _IMAGE_BUILD)
     for tenant in order.tenants:
         for path in filter(None, [tenant.template, *tenant.overlays]):
             yield from _of_manifests(path)
 
     if order.restore:
-        yield order.restore, "restore plan"
-        # Its folders are not listed: they hold all backups and records, and grow every day.
-        for _, path in plan_file.paths(restore_plan.load(order.restore)):
-            yield path, "file of the restore plan"
+        yield from _of_restore_plan(order.restore)
+
+
+def _of_restore_plan(path: Path) -> _Files:
+    yield path, "restore plan"
+
+    with suppress(K8shaError):  # a step that needs the plan reports its errors
+        for _, file in plan_file.paths(restore_plan.load(path)):
+            # Its folders are not listed: they hold all backups and records, and grow every day.
+            if isfile(file):
+                yield file, "file of the restore plan"
 
 
 def _of_failover_plan(path: Path) -> _Files:
@@ -140,20 +185,18 @@ def _of_step(step: Step, folder: Path) -> _Files:
         yield from _of_command(step.command, folder)
 
     for _, backup in plan_file.paths(step.restore):
-        yield from _below(folder / backup, "backup")
+        yield from _below(folder / backup, _BACKUP)
     for reference in step.verify or ():
         yield from _of_tests(folder / reference.partition("::")[0])
 
 
 def _of_tests(path: Path) -> _Files:
     """Yields the Python files at a path, and the conftest.py next to it. The id of a check has none."""
-    if not path.exists():
+    if not exists(path):
         return
 
     yield path.parent / "conftest.py", "test"
-    for file, purpose in _below(path, "test"):
-        if file.suffix == ".py":
-            yield file, purpose
+    yield from _below(path, "test", {".py"})
 
 
 def _of_command(argv: list[str], folder: Path) -> _Files:
@@ -169,45 +212,73 @@ def _of_command(argv: list[str], folder: Path) -> _Files:
             yield from _of_manifests(path)
         elif path.suffix in {".sh", ".py"}:
             yield path, "script"
-        else:
+        elif isfile(path):
             yield path, _ARGUMENT
 
 
 def _of_manifests(path: Path) -> _Files:
     """Yields the files of a kustomization with its bases, of a chart, or of plain manifests."""
     if unrendered.kustomization_in(path):
-        package = next(unrendered.Package.of(path))
-        for file in package.inputs:
-            yield file, "kustomization"
-        for file in package.kustomizations:
-            yield from _of_secret_generators(file)
+        yield from _of_kustomization(path)
     elif isfile(path / CHART):
         yield from _below(path, "chart")
     else:
-        for file in manifests.files_of([path], []):
-            yield file, "manifests"
+        yield from _below(path, "manifests", manifests.SUFFIXES, all_folders=True)
+
+
+def _of_kustomization(folder: Path) -> _Files:
+    package = next(unrendered.Package.of(folder))
+    for file in package.inputs:
+        yield file, "kustomization"
+    for file in package.kustomizations:
+        yield from _of_secret_generators(file)
 
 
 def _of_secret_generators(kustomization: Path) -> _Files:
     """Yields the files from which a kustomization generates Secrets."""
     content = unrendered.mapping_in(unrendered.text_of(kustomization))
-    with suppress(AttributeError, TypeError):  # kustomize reports a malformed generator
+    with suppress(AttributeError, TypeError, ValueError):  # kustomize reports a malformed generator
         for generator in content.get("secretGenerator") or ():
             if generator.get("literals"):
-                yield kustomization.resolve(), CREDENTIALS
+                yield unrendered.real_path(kustomization), CREDENTIALS
 
             for key in ("files", "envs"):
                 for source in generator.get(key) or ():
                     file = kustomization.parent / source.rpartition("=")[2]  # KEY=PATH, or PATH
-                    yield file.resolve(), CREDENTIALS
+                    yield unrendered.real_path(file), CREDENTIALS
 
 
-def _below(path: Path, purpose: str) -> _Files:
-    """Yields a file, or the files below a folder. Skips hidden folders such as .git, and generated ones."""
-    yield path, purpose
+def _below(
+    path: Path, purpose: str, suffixes: Collection[str] = (), *, all_folders: bool = False
+) -> _Files:
+    """Yields a file, or the files below a folder. Yields a folder itself if it is too large, unreadable or a link.
 
-    for parent, folders, names in os.walk(path):
-        visible = {name for name in folders if not name.startswith(".")}
-        folders[:] = visible - _GENERATED_FOLDERS
+    Without ``all_folders``, skips hidden folders such as .git, and generated ones.
+    """
+    if not isdir(path):
+        yield path, purpose
+        return
+
+    found = []
+    errors: list[OSError] = []
+    entries = 0
+    for parent, folders, names in os.walk(path, onerror=errors.append):
+        entries += len(folders) + len(names)
+        if entries > MAX_FOLDER_ENTRIES:
+            yield path, purpose
+            return
+
+        if not all_folders:
+            visible = {name for name in folders if not name.startswith(".")}
+            folders[:] = visible - _GENERATED_FOLDERS
+
+        for name in folders:
+            if islink(Path(parent, name)):  # it may form a loop
+                found.append(Path(parent, name))
         for name in names:
-            yield Path(parent, name), purpose
+            if not suffixes or Path(name).suffix.lower() in suffixes:
+                found.append(Path(parent, name))
+
+    found += [Path(error.filename) for error in errors]
+    for entry in found:
+        yield entry, purpose

@@ -36,7 +36,7 @@ def ask(context: Context, step: Step, prompt: Manual, step_id: str) -> StepOutco
 
 
 def from_file(context: Context, prompt: Manual, step_id: str) -> StepOutcome:
-    """Returns the outcome of an answer that stands in the drill file. When it was given is unknown."""
+    """Returns the outcome of an answer from the drill file. When it was given is unknown."""
     name = context.drill.spec.people.in_role(prompt.by) or prompt.answered_by
     answer = Answer(text=prompt.answer.strip(), name=name.strip(), findings=prompt.findings)
     return _outcome(prompt, answer, step_id, None)

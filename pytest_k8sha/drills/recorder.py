@@ -95,16 +95,11 @@ class Recorder:
         after_removal: bool | None = None,
     ) -> None:
         """Records an event. ``at`` is on the monotonic clock, and defaults to now."""
-        self.write(
-            Event(
-                kind=kind,
-                time=self.wall(at),
-                text=text,
-                step=step,
-                fault=fault,
-                after_removal=after_removal,
-            )
+        time = self.wall(at)
+        event = Event(
+            kind=kind, time=time, text=text, step=step, fault=fault, after_removal=after_removal
         )
+        self.write(event)
 
         # Some events are derived from the samples after the last step, long after they happened.
         age = 0.0 if at is None else clock.now() - at

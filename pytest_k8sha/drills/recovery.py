@@ -13,7 +13,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
 from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.drills import conclusion, files, inputs
+from pytest_k8sha.drills import conclusion, files
 from pytest_k8sha.drills.checkpoint import Checkpoint
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.environment import Environment
@@ -139,12 +139,6 @@ def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | Non
         raise UsageError("the killed drill has no open record", remedy=remedy)
     if result.plan.digest != drill.digest:
         raise UsageError("the drill file has changed since the drill was killed", remedy=remedy)
-
-    changed = inputs.changed(drill, result.plan.inputs or ())
-    if changed:
-        raise UsageError(
-            "files have changed since the drill was killed", value=", ".join(changed), remedy=remedy
-        )
     if checkpoint.overrides != {
         name: order.model_dump_json() for name, order in drill.clusters.items()
     }:

@@ -42,6 +42,7 @@ class Runner:
         self.interrupted = threading.Event()
         self.error: BaseException | None = None
         self._clients = ExitStack()
+        self._inputs: tuple[drill_record.InputFile, ...] = ()
         self._diagnosis: drill_record.Diagnosis | None = None
 
     def run(self, *, resume: bool = False) -> drill_record.DrillResult:
@@ -76,7 +77,8 @@ class Runner:
         record.
         """
         drill = self.drill
-        plan = drill.plan(inputs.collect(drill))
+        self._inputs = inputs.collect(drill)
+        plan = drill.plan(self._inputs)
         folder = RunFolder.create(Settings.from_environment())
         drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
         out = killed.out if killed else self._out / "drills" / drill_id
@@ -110,12 +112,7 @@ class Runner:
 
         done = recovery.steps_to_keep(drill, result)
         if killed:
-            kept = (
-                f"steps {', '.join(done)} are kept, the others run again"
-                if done
-                else "all steps run again"
-            )
-            recorder.event("resumed", f"the drill was killed and rolled back; {kept}")
+            self._record_resume(recorder, done)
         else:
             recorder.write(result.plan)
 
@@ -126,6 +123,18 @@ class Runner:
             Environment(drill, folder, recorder.say), recorder, checkpoint, self.interrupted
         )
         return self.context, Executor(self.context, done)
+
+    def _record_resume(self, recorder: Recorder, done: list[str]) -> None:
+        """Records which steps are kept, and which files differ from those of the first attempt."""
+        kept = "all steps run again"
+        if done:
+            kept = f"steps {', '.join(done)} are kept, the others run again"
+        recorder.event("resumed", f"the drill was killed and rolled back; {kept}")
+
+        recorded = recorder.result.plan.inputs
+        if recorded is not None:  # an earlier release did not list the files
+            paths = inputs.changed(recorded, self._inputs)
+            _record_changed_files(recorder, paths, "before the drill was resumed")
 
     def _execute(self, context: Context, executor: Executor) -> None:
         """Provides the clusters, then runs the setup, the steady state, the steps and the steady
@@ -224,11 +233,8 @@ class Runner:
         finally:
             self._teardown(context, reason or context.stop_reason)
 
-        for path in inputs.changed(self.drill, recorder.result.plan.inputs or ()):
-            recorder.event(
-                "deviation",
-                f"{path} was changed during the drill; the record has its digest from the start",
-            )
+        changed = inputs.changed_while_running(self.drill, self._inputs)
+        _record_changed_files(recorder, changed, "during the drill")
 
         end = conclusion.conclude(recorder.result, status, reason, context.leftovers)
         if end.verdict is not Verdict.PASSED and self._diagnosis:
@@ -253,3 +259,10 @@ class Runner:
             context.leftovers.append(str(error))
         finally:
             context.leftovers += context.environment.teardown()
+
+
+def _record_changed_files(recorder: Recorder, paths: list[str], when: str) -> None:
+    if paths:
+        names = ", ".join(paths)
+        text = f"files were changed {when}: {names}; the record has the digests from the start"
+        recorder.event("deviation", text)

@@ -54,17 +54,14 @@ class DrillItem(pytest.Item):
                 )
             )
 
+        captures_output = self.config.getoption("capture", "no") != "no"
+        asks_questions = any(step.manual for _, step in drill.planned_steps())
         if drill.spec.held:  # each session would add another record of the same tabletop
             reason = "not evaluated: the tabletop was already held; `k8sha drill run` records it"
             self.add_marker(pytest.mark.skip(reason))
-        elif self.config.getoption("capture", "no") != "no" and any(
-            step.manual for _, step in drill.planned_steps()
-        ):
-            self.add_marker(
-                pytest.mark.skip(
-                    "not evaluated: the drill has manual steps; -s shows their questions"
-                )
-            )
+        elif captures_output and asks_questions:
+            reason = "not evaluated: the drill has manual steps; -s shows their questions"
+            self.add_marker(pytest.mark.skip(reason))
 
     def runtest(self) -> None:
         out = self.config.invocation_params.dir / (self.config.option.k8sha_out or "k8sha-out")

@@ -127,15 +127,16 @@ class DrillReport:
         for event in drill.deviations:
             self.deviations.append(f"{self.clock(event.time)} · {event.text or event.kind}")
 
-        self.signed_deviations = self.deviations[:DEVIATION_ROWS]
+        self.first_deviations = self.deviations[:DEVIATION_ROWS]
         self.full_findings = self._select_full_findings()
+        self.first_findings = self.full_findings or self.findings[:FINDING_ROWS]
         self.missed = [row for row in drill.objectives.values() if row.verdict is Verdict.FAILED]
 
     def _select_full_findings(self) -> list[DrillFinding]:
         """Returns the findings that fit on the second page in full, in the room that the other tables leave."""
         room = 2.0 * FINDING_ROWS
         room += 1.3 * (STEP_ROWS - len(self.steps))  # a row has a line and its padding
-        room += 2 * (DEVIATION_ROWS - len(self.signed_deviations))
+        room += 2 * (DEVIATION_ROWS - len(self.first_deviations))
 
         findings = []
         for finding in self.findings:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from pathlib import PurePath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line
@@ -12,7 +13,7 @@ if TYPE_CHECKING:
 
 _WITHOUT_DIGEST = {
     "secret": "it may hold a secret, so it has no digest",
-    "unreadable": "it could not be read",
+    "unreadable": "it was too large or could not be read",
 }
 _NO_DIGEST = {"", "withheld"}
 
@@ -78,15 +79,30 @@ def _compare_inputs(earlier: DrillResult, later: DrillResult, changes: DrillChan
         )
         return
 
+    # The digests of a resumed run are those of its first attempt.
+    if earlier.resumed or later.resumed:
+        changes.unknown.append(
+            "whether manifests, scripts or other files differ: a run was resumed, "
+            "and its deviations name the files that were changed after its start"
+        )
+        return
+
     before = {file.path: file for file in earlier.plan.inputs}
     after = {file.path: file for file in later.plan.inputs}
+    files = [*before.values(), *after.values()]
+    unread = {PurePath(file.path) for file in files if file.kind == "unreadable"}
+
     for path, file in sorted((before | after).items()):
-        if path not in before:
-            changes.changed.append(f"Added file: {path} ({file.purpose})")
-        elif path not in after:
-            changes.changed.append(f"Removed file: {path} ({file.purpose})")
-        else:
+        if path in before and path in after:
             _compare_file(before[path], after[path], changes)
+        elif file.kind == "unreadable":
+            changes.unknown.append(f"whether {path} was changed: {_WITHOUT_DIGEST[file.kind]}")
+        elif unread.intersection(PurePath(path).parents):
+            continue  # the other run lists only its folder, which is named as unknown
+        elif path in after:
+            changes.changed.append(f"Added file: {path} ({file.purpose})")
+        else:
+            changes.changed.append(f"Removed file: {path} ({file.purpose})")
 
 
 def _compare_file(old: InputFile, new: InputFile, changes: DrillChanges) -> None:

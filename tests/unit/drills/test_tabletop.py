@@ -20,6 +20,7 @@ from pytest_k8sha.drills import files
 from pytest_k8sha.drills.checkpoint import Checkpoint, Question
 from pytest_k8sha.drills.runner import Runner
 from pytest_k8sha.reports import drill
+from tests.child import LIGHT
 from tests.drill_files import drill_file
 from tests.unit.drill_sample import write_drill
 from tests.unit.drills.test_runner import run
@@ -69,6 +70,15 @@ def test_a_tabletop_that_is_recorded_afterwards_has_both_dates(tmp_path: Path) -
     pages = signed_pages(drill.render(result))
     for text in ("2020-03-10", written, "Sam", "Repair &lt;the link&gt; Noor 2020-04-30"):
         assert text in pages
+
+
+def test_pytest_does_not_record_a_held_tabletop_again(pytester: pytest.Pytester) -> None:
+    """Not even with -s, which runs other drills with manual steps."""
+    path = drill_file(pytester.path, HELD)
+    pytester.runpytest_subprocess(*LIGHT, "-s", path, timeout=300).assert_outcomes(skipped=1)
+
+    assert not (pytester.path / "todo.yaml").exists()
+    assert not (pytester.path / "k8sha-out" / "drills").exists()
 
 
 def test_only_a_drill_that_lists_a_raised_finding_closes_it(tmp_path: Path) -> None:
