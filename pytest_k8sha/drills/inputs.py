@@ -13,10 +13,10 @@ from os.path import exists, isdir, isfile, islink
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs.sources import CHART
 from pytest_k8sha.core import clock, plan_file
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.disaster_recovery.backup import plan as restore_plan
 from pytest_k8sha.disaster_recovery.failover import plan as failover_plan
 from pytest_k8sha.drills import digests
@@ -223,7 +223,7 @@ def _of_manifests(path: Path) -> _Files:
     elif isfile(path / CHART):
         yield from _below(path, "chart")
     else:
-        yield from _below(path, "manifests", manifests.SUFFIXES, all_folders=True)
+        yield from _below(path, "manifests", SUFFIXES, all_folders=True)
 
 
 def _of_kustomization(folder: Path) -> _Files:

@@ -164,8 +164,8 @@ def test_controls_are_a_proposal_until_confirmed(tmp_path: Path) -> None:
         .output.replace("confirmed_by:", "confirmed_by: Dana")
     )
     path = tmp_path / "controls.yaml"
-    path.write_text(text.replace("DORA:25", "NIS2:21"))
-    with pytest.raises(FileProblems, match=r"(?s)yaml:3: confirmed_by.*NIS2:21 has no source"):
+    path.write_text(text.replace("DORA:25", "ACME:21"))
+    with pytest.raises(FileProblems, match=r"(?s)yaml:3: confirmed_by.*ACME:21 has no source"):
         controls.load(path)
     path.write_text(text.replace("confirmed_on:", "confirmed_on: 2026-02-01"))
     assert "Dana confirmed" in drill.render(result, mapping=controls.load(path))
