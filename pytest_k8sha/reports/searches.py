@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol
 
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.reports import legacy_findings
 from pytest_k8sha.reports.model import Finding, Result, severity_rank
-
-if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
 
 TABLE = "dependencies"
 """The table of a search that has a row for each call."""
@@ -83,7 +80,16 @@ KINDS = {
 """The kinds by the cause code of their findings."""
 
 
-def kind_of(finding: Finding | Offender) -> ProblemKind | None:
+class _Coded(Protocol):
+    """A finding, or an entry of a report that was made from one."""
+
+    @property
+    def code(self) -> str: ...
+    @property
+    def replay(self) -> str: ...
+
+
+def kind_of(finding: _Coded) -> ProblemKind | None:
     """Returns the kind of a search's finding. None for any other, even if it has the same code."""
     return KINDS.get(finding.code) if finding.replay else None
 
