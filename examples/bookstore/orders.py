@@ -29,18 +29,19 @@ def call(method, url, idempotency_key="", attempts=3):
 
 
 def place_order(order):
-    shipping = os.environ["SHIPPING_URL"]
     charge = f"{os.environ['PAYMENTS_URL']}/charges/{order}"
-    call("GET", f"{shipping}/quote")
-
-    # Flaw: without a key, the retry after a lost response charges the customer again.
-    call("POST", charge, idempotency_key="" if FLAWS else order)
+    shipment = f"{os.environ['SHIPPING_URL']}/shipments/{order}"
+    call("GET", f"{os.environ['SHIPPING_URL']}/quote")
 
     try:
-        call("POST", f"{shipping}/shipments/{order}", idempotency_key=order)
+        # Flaw: without a key, the retry after a lost response charges the customer again.
+        call("POST", charge, idempotency_key="" if FLAWS else order)
+        call("POST", shipment, idempotency_key=order)
     except ERRORS:
         if not FLAWS:  # Flaw: without a refund, the customer has paid for nothing.
+            # A call without a response may have had its effect, so both are undone.
             call("DELETE", charge)
+            call("DELETE", shipment)
         raise
 
 

@@ -82,7 +82,8 @@ def _require_conclusive(findings: Findings, runner: ProxiedTest) -> None:
     search = findings.search
     if search.incomplete:
         raise Inconclusive(
-            f"{len(search.untried)} sets of faults were not tried, because {search.incomplete}"
+            f"{len(search.untried)} sets of faults were not tried, because {search.incomplete}",
+            remedy="raise `budget` in the marker k8sha_search" if search.budget <= 0 else None,
         )
 
     if not any(run.had_effect for run in search.results.values()):
@@ -107,6 +108,7 @@ def _record_tables(case: Case, findings: Findings) -> None:
         "operations": summary.operation_rows(findings),
         "smallest sets of faults": smallest,
         "not tried": untried,
+        "inconclusive invariants": [{"invariant": text} for text in findings.violations.doubts()],
     }
     for name, rows in tables.items():
         if rows:

@@ -31,19 +31,19 @@ KINDS = {
     "partial-work": ProblemKind(
         cause="partial-work",
         severity="critical",
-        title="A failure of {object} leaves work half finished",
+        title="The {call|calls} {object} {leaves|each leave} work half finished on failure",
         why="The earlier calls of the request are not undone, as with a charge without a shipment.",
     ),
     "lost-response": ProblemKind(
         cause="lost-response",
         severity="critical",
-        title="A lost response to {object} leaves inconsistent data",
+        title="The {call|calls} {object} {leaves|each leave} inconsistent data if the response is lost",
         why="The server has done the work, but the caller assumes that the call failed.",
     ),
     "duplicate-work": ProblemKind(
         cause="duplicate-work",
         severity="critical",
-        title="A retry of {object} does the work twice",
+        title="The {call|calls} {object} {does|each do} the work twice if retried",
         why="After a lost response, the server repeats work that it has done, such as a charge.",
     ),
     "no-recovery": ProblemKind(

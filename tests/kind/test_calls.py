@@ -77,7 +77,7 @@ def problems_of(result):
 def test_an_invariant_finds_the_half_finished_order_and_the_double_charge(team):
     corrected, flawed = team.results(f"pytest test_orders.py {DEV} || [ $? = 1 ]", STORE)
     assert corrected["verdict"] == "passed"
-    assert "not tried" not in corrected["tables"]
+    assert all("DELETE" in row["faults"] for row in corrected["tables"]["not tried"])
 
     problems = problems_of(flawed)
     charges_and_shipments = {

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.faults.calls.operations import affected_operation
+from pytest_k8sha.faults.calls.attempts import attempts_in
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import HTTP, NotReady, Run, dependencies
 from pytest_k8sha.faults.calls.violations import Violations
@@ -91,47 +91,8 @@ class Findings:
         return ""
 
     def attempts(self, run: Run) -> list[tuple[Dependency, int]]:
-        """Returns how often each caller tries a failing call, from the faulty dependency up the chain. gRPC opens
-        refused connections on its own schedule, and calls in the background distort a long hang: neither counts."""
-        fault = run.faults[-1]
-        before = self.search.parent(run)
-        countable = (
-            {"status"} if "http2" in before.protocols(fault.dependency) else {"refuse", "status"}
-        )
-        if fault.action not in countable or fault.dependency in self.search.background:
-            return []
-        if fault.nth:  # it does not fail every attempt
-            return []
-
-        counts = run.counts.copy()
-        # Many clients connect again by themselves when a pooled connection is reset.
-        counts.subtract(call.dependency for call in run.calls if call.outcome == "reset")
-        growth = {
-            other: count / before.counts[other]
-            for other, count in counts.items()
-            if other in before.counts
-        }
-
-        # The dependency may have other operations, which the failed request does not reach.
-        operation = affected_operation(run, self.search.operations)
-        if operation and operation.name and operation.calls_in(before):
-            attempts = [call for call in run.hits(fault) if call.outcome != "reset"]
-            growth[fault.dependency] = len(attempts) / len(operation.calls_in(before))
-
-        chain = [fault.dependency] if fault.dependency in growth else []
-        while chain and (
-            outer := [
-                d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain
-            ]
-        ):
-            chain.append(max(outer, key=growth.__getitem__))
-
-        # The growth of an inner call includes the retries of the outer ones, so it is divided by theirs.
-        totals = [max(1.0, growth[dependency]) for dependency in chain]
-        return [
-            (d, max(1, int(total / outer)))
-            for d, total, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)
-        ]
+        """Returns how often each caller tries a failing call, from the faulty dependency up the chain."""
+        return attempts_in(run, self.search, self.behind)
 
     def problems(self) -> list[Problem]:
         """Returns the problems that the runs show, one for each kind and dependency."""

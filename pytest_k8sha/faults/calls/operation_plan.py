@@ -55,10 +55,8 @@ class OperationPlan:
         if number == 1 and operation.name:
             yield from self._on_all_calls(operation)
 
-        # A caller that ignores the failure of its first write goes on with the second.
-        is_one_of_several_writes = operation.count > 1 and not operation.is_read
-        if number > 1 or (self.has_invariants and is_one_of_several_writes):
-            yield from self._errors(operation, number)
+        if number > 1 or self._needs_fault_on_first_call(operation):
+            yield from self._failures(operation, number)
 
         if self._can_show_lost_response(operation, number):
             yield from self._lost_responses(operation, number)
@@ -84,17 +82,32 @@ class OperationPlan:
         first = next(other for other in self.operations if other.dependency == fault.dependency)
         return operation != first
 
-    def _errors(self, operation: Operation, number: int) -> Iterator[CallFault]:
-        if operation.protocol in HTTP:
-            fault = CallFault(operation.dependency, "status", "503", operation.name, number)
-        else:
-            fault = CallFault(operation.dependency, "refuse", nth=number)
-        yield fault
+    def _needs_fault_on_first_call(self, operation: Operation) -> bool:
+        """Whether the failure of only the first call can violate an invariant in a new way."""
+        if not self.has_invariants:
+            return False
 
-        # A retry hides the failure of one call, so the retries have to fail too.
-        run = self.results.get((fault,))
-        if number > 1 and run and not run.failed and operation.is_retried_in(run):
-            yield replace(fault, onwards=True)
+        # A caller that ignores the failure of its first write goes on with the second.
+        if operation.count > 1 and not operation.is_read:
+            return True
+
+        # A retry further up the chain also repeats the earlier work.
+        return any(operation.is_retried_in(run) for run in self._runs_of(operation, "status"))
+
+    def _failures(self, operation: Operation, number: int) -> Iterator[CallFault]:
+        dependency = operation.dependency
+        if operation.protocol in HTTP:
+            faults = [CallFault(dependency, "status", "503", operation.name, number)]
+        else:
+            faults = [CallFault(dependency, "refuse", nth=number)]
+
+        if operation.count > 1 and self._checks_timeouts(operation):
+            faults.append(CallFault(dependency, "hang", "", operation.name, number))
+
+        for fault in faults:
+            yield fault
+            if number > 1 and self._is_hidden_by_retry(fault, operation):
+                yield replace(fault, onwards=True)
 
     def _can_show_lost_response(self, operation: Operation, number: int) -> bool:
         if operation.protocol == "tls":  # the proxy cannot tell a response from the handshake
@@ -111,16 +124,38 @@ class OperationPlan:
         yield fault
 
         run = self.results.get((fault,))
-        if run and not operation.is_retried_in(run) and self._is_retried_after_timeout(operation):
+        if run is None:
+            return
+
+        is_checked_write = self.has_invariants and not operation.is_read
+        if is_checked_write and self._is_hidden_by_retry(fault, operation):
+            yield replace(fault, onwards=True)
+
+        # Many callers handle a timeout differently from a broken connection.
+        hangs = self._runs_of(operation, "hang")
+        retries_timeouts = any(hang.timeout and operation.is_retried_in(hang) for hang in hangs)
+        retries_only_timeouts = retries_timeouts and not operation.is_retried_in(run)
+        is_undecided = self._checks_timeouts(operation) and not run.invariants.violations
+        if retries_only_timeouts or is_undecided:
             yield replace(fault, value="hang")
 
-    def _is_retried_after_timeout(self, operation: Operation) -> bool:
-        for faults, run in self.results.items():
-            is_hang = len(faults) == 1 and faults[0].action == "hang"
-            if not is_hang or not run.timeout:
-                continue
+    def _is_hidden_by_retry(self, fault: CallFault, operation: Operation) -> bool:
+        """Whether a fault on one call showed nothing because of a retry, so that the retries have to fail too."""
+        run = self.results.get((fault,))
+        if run is None or run.failed or run.invariants.violations:
+            return False
+        return operation.is_retried_in(run)
 
-            attempts = [call for call in run.hits(faults[0]) if operation.matches(call)]
-            if len(attempts) > 1:
-                return True
-        return False
+    def _checks_timeouts(self, operation: Operation) -> bool:
+        """Whether the operation has a timeout, and an invariant could notice what the caller does after it."""
+        if not self.has_invariants or operation.is_read:
+            return False
+        return any(run.timeout for run in self._runs_of(operation, "hang"))
+
+    def _runs_of(self, operation: Operation, action: str) -> Iterator[Run]:
+        """Yields the runs whose only fault has this action, and affected the operation."""
+        for faults, run in self.results.items():
+            if len(faults) != 1 or faults[0].action != action:
+                continue
+            if any(operation.matches(call) for call in run.hits(faults[0])):
+                yield run

@@ -62,9 +62,15 @@ class Operation:
     def is_retried_in(self, run: Run) -> bool:
         return len(self.calls_in(run)) > self.count > 0
 
+    def is_first_target_of(self, run: Run) -> bool:
+        """Whether the run has one fault, which affected this operation before any other."""
+        if len(run.faults) != 1 or not run.had_effect:
+            return False
+        return self.matches(run.hits(run.faults[0])[0])
+
     def is_only_target_of(self, run: Run) -> bool:
         """Whether the run has one fault, which affected this operation and no other."""
-        if len(run.faults) != 1 or not run.had_effect:
+        if not self.is_first_target_of(run):
             return False
         return all(self.matches(call) for call in run.hits(run.faults[0]))
 
@@ -100,12 +106,6 @@ def operation_of(call: Call, operations: Iterable[Operation]) -> Operation | Non
     """Returns the operation of a call: ``GET /users/me`` rather than ``GET /users/*``."""
     matching = [operation for operation in operations if operation.matches(call)]
     return min(matching, key=lambda operation: operation.pattern.count("*"), default=None)
-
-
-def affected_operation(run: Run, operations: list[Operation]) -> Operation | None:
-    """Returns the operation that the last fault of a run affected, if it affected only one."""
-    affected = {operation_of(call, operations) for call in run.hits(run.faults[-1])}
-    return affected.pop() if len(affected) == 1 else None
 
 
 def short_name(pattern: str) -> str:

@@ -13,7 +13,7 @@ REMEDIES = {
     "duplicate-work": "send the same idempotency key with each attempt, and let the server do the work once per key",
     "lost-response": (
         "do not assume that a call without a response had no effect: "
-        "retry it with an idempotency key, or ask the server for its result"
+        "before you give up, cancel the work or ask the server for its result"
     ),
     "no-timeout": "give the call a timeout, or raise max_timeout if it has a longer one",
     "timeout-order": "lower the inner timeout so that all its attempts fit, or pass the caller's deadline on",

@@ -158,7 +158,7 @@ class Search:
         if self.replay:
             self.progress(f"replaying {describe(faults)}")
         elif faults in self.results:
-            self.progress(f"confirming the result of {describe(faults)}")
+            self.progress(f"repeating {describe(faults)}, to rule out chance and earlier faults")
         else:
             tried = len(self.results)
             pending = {faults, *self._pending_on_dependencies(), *self._pending_on_operations()}

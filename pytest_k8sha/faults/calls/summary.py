@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.edges import BLOCKING_LABEL
 from pytest_k8sha.faults.calls.operation_plan import call_numbers
+from pytest_k8sha.faults.calls.operations import operation_of, short_name
 from pytest_k8sha.faults.calls.problems import REMEDIES, Problem
 from pytest_k8sha.faults.calls.runs import HTTP, Faults, Run, dependencies, describe
 
@@ -55,16 +56,18 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
 
 def operation_rows(findings: Findings) -> list[dict[str, str]]:
     """Returns a row for each operation that adds to the row of its dependency: it is one of several, it is called more
-    than once, or a fault on it violates an invariant."""
+    than once, or it matters to an invariant."""
     search = findings.search
     operations = [operation for operation in search.operations if operation.count]
     per_dependency = Counter(operation.dependency for operation in operations)
 
     table = []
     for operation in operations:
-        runs = [run for run in search.results.values() if operation.is_only_target_of(run)]
+        runs = [run for run in search.results.values() if operation.is_first_target_of(run)]
         violating = [run for run in runs if run.invariants.violations]
-        if per_dependency[operation.dependency] == operation.count == 1 and not violating:
+        is_only_call = per_dependency[operation.dependency] == operation.count == 1
+        is_checked_write = search.has_invariants and operation.name and not operation.is_read
+        if is_only_call and not is_checked_write and not violating:
             continue
 
         row = {
@@ -138,6 +141,11 @@ def overview(findings: Findings, replay: Replay) -> list[str]:
         lines += ["", f"Not tried, because {reason}:"]
         lines += [f"  {name}" for name in names]
 
+    doubts = findings.violations.doubts()
+    if doubts:
+        lines += ["", "Inconclusive invariants:"]
+        lines += [f"  {doubt}" for doubt in doubts]
+
     if sets and not findings.problems():
         lines += ["", "To replay a fault:", f"  {replay(sets[-1].faults)}"]
     return lines
@@ -191,10 +199,26 @@ def untried(findings: Findings) -> dict[str, list[str]]:
         for reason, name in _untried_calls(findings, operation):
             reasons[reason].append(name)
 
+    if search.has_invariants:
+        for name in _operations_under_faults(findings):
+            reasons["these operations are called only after another fault"].append(name)
+
     for run in findings.violations.unchecked():
         reason = "the test ended before it stated its invariants"
         reasons[reason].append(f"the invariants after {describe(run.faults)}")
     return dict(reasons)
+
+
+def _operations_under_faults(findings: Findings) -> list[str]:
+    search = findings.search
+
+    names = set()
+    for run in search.results.values():
+        for call in run.calls:
+            is_new = call.operation and not operation_of(call, search.operations)
+            if is_new and call.dependency not in search.background:
+                names.add(f"{call.dependency} {short_name(call.operation)}")
+    return sorted(names)
 
 
 def _untried_calls(findings: Findings, operation: Operation) -> Iterator[tuple[str, str]]:

@@ -9,19 +9,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.calls.invariants import describe_error
-from pytest_k8sha.faults.calls.operations import Operation, affected_operation, short_name
+from pytest_k8sha.faults.calls.operations import Operation, operation_of, short_name
 from pytest_k8sha.faults.calls.problems import Problem
 from pytest_k8sha.faults.calls.runs import Faults, Run, describe
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.calls.fault import Call
+    from pytest_k8sha.faults.calls.fault import Call, CallFault
     from pytest_k8sha.faults.calls.search import Search
-
-_EVENTS = {
-    "partial-work": "the call {call} fails",
-    "lost-response": "the response to {call} is lost",
-    "duplicate-work": "the response to {call} is lost and the call is retried",
-}
 
 
 @dataclass
@@ -59,6 +53,23 @@ class Violations:
         expected = set(self.search.baseline.invariants.names)
         return [run for run in self.search.results.values() if expected - set(run.invariants.names)]
 
+    def doubts(self) -> list[str]:
+        """Returns the invariants that could not be evaluated, and the violations that did not occur again."""
+        reported = set[str]()
+        for problem in self.problems():
+            reported.update(problem.run.invariants.violations)
+
+        doubts = []
+        for run in self.search.violating:
+            for name in sorted(run.invariants.violations.keys() - reported):
+                faults = describe(run.faults) or "an earlier fault"
+                doubts.append(f"{name} after {faults}: violated, but not in every such run")
+
+        for faults, run in self.search.results.items():
+            for name, error in run.invariants.errors.items():
+                doubts.append(f"{name} after {describe(faults)}: {describe_error(error)}")
+        return doubts
+
     def require_conclusive(self, *, stated_late: bool = False) -> None:
         """For a search without problems: raises `Inconclusive` unless it shows that the invariants hold.
 
@@ -83,13 +94,30 @@ class Violations:
                 remedy="move `@invariant` above the test's first request",
             )
 
+        for run in runs:
+            if self.search.has_invariants and self._has_missed_write(run):
+                raise Inconclusive(
+                    f"the invariants were not checked with {describe(run.faults)}, which affected no call",
+                    remedy="let each run of the test make the same calls, and give the caller one replica",
+                )
+
+    def _has_missed_write(self, run: Run) -> bool:
+        fault = run.faults[-1]
+        if run.had_effect or not fault.operation:
+            return False
+
+        for operation in self.search.operations:
+            if (operation.dependency, operation.name) == (fault.dependency, fault.operation):
+                return not operation.is_read
+        return False
+
     def _shows_problem(self, run: Run) -> bool:
         if not run.had_effect:
             return False
-        if run.invariants.violations:
-            return True
+        if self.search.has_invariants:
+            return bool(run.invariants.violations)
 
-        # An ordinary assertion shows it too, if the failure of the call does not explain why the test fails.
+        # Without invariants, the test shows it if the failure of the call does not explain why it fails.
         operation = self._operation(run)
         if not (run.drops_response and run.error and operation):
             return False
@@ -110,7 +138,10 @@ class Violations:
         return bool(runs) and not any(run.failed for run in runs)
 
     def _operation(self, run: Run) -> Operation | None:
-        return affected_operation(run, self.search.operations)
+        """Returns the operation that the last fault affected, if it affected only one."""
+        hits = run.hits(run.faults[-1])
+        operations = {operation_of(call, self.search.operations) for call in hits}
+        return operations.pop() if len(operations) == 1 else None
 
     def _problem(self, run: Run) -> Problem:
         if not run.drops_response:
@@ -121,10 +152,32 @@ class Violations:
             kind = "lost-response"
 
         operation = self._operation(run)
-        event = _EVENTS[kind].format(call=operation or run.faults[-1].dependency)
-        text = f"{_consequence(run)} when {event}"
-        details = (_errors(run), f"smallest fault: {describe(run.faults)}", *_earlier_calls(run))
-        return Problem(kind, text, run, operation.name if operation else "", details)
+        call = str(operation or run.faults[-1].dependency)
+        if operation and operation.count > 1 and run.faults[-1].nth:
+            call += f" (call {run.faults[-1].nth})"
+        text = f"{_consequence(run)} when {_event(kind, call, run.faults[-1])}"
+
+        details = []
+        if not self.search.replay:  # a replay shows its own error and its fault
+            details += [_errors(run), f"smallest fault: {describe(run.faults)}"]
+        if self.search.incomplete:
+            details.append("not confirmed by a second run, because the search ended early")
+        details += _earlier_calls(run)
+        return Problem(kind, text, run, operation.name if operation else "", tuple(details))
+
+
+def _event(kind: str, call: str, fault: CallFault) -> str:
+    if kind == "duplicate-work":
+        return f"the response to {call} is lost and the call is retried"
+    if kind == "lost-response" and fault.onwards:
+        return f"the responses to all attempts of {call} are lost"
+    if kind == "lost-response" and fault.hangs:
+        return f"{call} times out after the server has done the work"
+    if kind == "lost-response":
+        return f"the response to {call} is lost"
+
+    verb = {"hang": "hangs", "delay": "is slow"}.get(fault.action, "fails")
+    return f"{call} {verb}"
 
 
 def _size(run: Run) -> tuple[int, bool, int, int]:

@@ -2,6 +2,7 @@
 
 import itertools
 from collections import Counter
+from contextlib import suppress
 from fnmatch import fnmatchcase
 
 import pytest
@@ -18,10 +19,13 @@ QUOTE = ("shipping", "shop.Shipping/GetQuote")
 CHARGE = ("payments", "POST /charges")
 REFUND = ("payments", "POST /refunds")
 SHIP = ("shipping", "shop.Shipping/Ship")
+CANCEL = ("shipping", "shop.Shipping/Cancel")
 
 
 def is_balanced(work):
-    return work[CHARGE] - work[REFUND] == work[SHIP]
+    charges = 0 if work[REFUND] else work[CHARGE]
+    shipments = 0 if work[CANCEL] else work[SHIP]
+    return charges == shipments
 
 
 class Shop:
@@ -61,8 +65,9 @@ class Shop:
             self._attempt(request, has_timeout)
         except retry_on:
             self._attempt(request, has_timeout)
-        if is_idempotent:
-            self.work[request] = before + 1
+        finally:
+            if is_idempotent:
+                self.work[request] = min(self.work[request], before + 1)
 
     def _attempt(self, request, has_timeout):
         target, operation = request[:2]
@@ -126,26 +131,33 @@ HALF_FINISHED = ("partial-work", "orders -> shipping Ship status 503")
 LOST_CHARGE = "orders -> payments POST /charges call 1 drop-response"
 
 
-def checkout_with(charge=SAFE, *, refunds=True):
+def checkout_with(charge=SAFE, *, refunds=True, undoes_charge_on=OSError):
     def checkout(shop):
         shop.call(QUOTE)
-        shop.call(CHARGE, **charge)
+        try:
+            shop.call(CHARGE, **charge)
+        except undoes_charge_on:
+            shop.call(REFUND)
+            raise
+
         try:
             shop.call(SHIP, **SAFE)
         except OSError:
             if refunds:
+                shop.call(CANCEL)
                 shop.call(REFUND)
             raise
 
     return checkout
 
 
-def test_a_correct_checkout_has_no_problem_and_nothing_is_left_out():
+def test_a_correct_checkout_has_no_problem_and_only_its_undoing_is_left_out():
     findings = searched(Shop(checkout_with()))
 
     findings.violations.require_conclusive()
     assert not found(findings)
-    assert not untried(findings)
+    (left_out,) = summary.untried(findings).values()
+    assert left_out == ["orders -> payments POST /refunds", "orders -> shipping Cancel"]
 
 
 @pytest.mark.parametrize(
@@ -153,7 +165,15 @@ def test_a_correct_checkout_has_no_problem_and_nothing_is_left_out():
     [
         (checkout_with(refunds=False), HALF_FINISHED),
         (checkout_with({"retry_on": OSError}), ("duplicate-work", LOST_CHARGE)),
-        (checkout_with({}), ("lost-response", LOST_CHARGE)),
+        (checkout_with({}, undoes_charge_on=()), ("lost-response", LOST_CHARGE)),
+        (
+            checkout_with({}, undoes_charge_on=ConnectionError),
+            ("lost-response", f"{LOST_CHARGE} hang"),
+        ),
+        (
+            checkout_with(undoes_charge_on=()),
+            ("lost-response", LOST_CHARGE.replace("call", "from call")),
+        ),
     ],
 )
 def test_each_flaw_is_one_problem_that_its_fault_replays(checkout, problem):
@@ -163,7 +183,7 @@ def test_each_flaw_is_one_problem_that_its_fault_replays(checkout, problem):
     assert found(searched(Shop(checkout), replay=replay)) == {problem}
 
 
-def test_attempts_are_counted_for_each_operation():
+def test_neither_other_operations_nor_refunds_count_as_attempts():
     rows = summary.rows(searched(Shop(checkout_with())))
 
     attempts = {row["call"]: row["attempts"] for row in rows}
@@ -222,6 +242,50 @@ def test_the_second_of_two_equal_calls_is_broken(operation, retry_on, fault):
     assert ("orders -> bank" in untried(findings)) == (not operation)
 
 
+def test_the_timeout_of_the_second_of_two_equal_calls_is_tried():
+    def checkout(shop):
+        shop.call(CHARGE)
+        try:
+            shop.call(CHARGE)
+        except TimeoutError:
+            shop.work["unhandled"] += 1
+
+    findings = searched(Shop(checkout, lambda work: not work["unhandled"]))
+
+    assert ("partial-work", "orders -> payments POST /charges call 2 hang") in found(findings)
+
+
+def test_a_transient_error_that_repeats_the_whole_request_is_tried():
+    def checkout(shop):
+        for _ in range(2):
+            with suppress(OSError):
+                shop.call(CHARGE)
+                shop.call(QUOTE)
+                shop.call(SHIP)
+                return
+        shop.call(REFUND)
+
+    faults = {fault for _, fault in found(searched(Shop(checkout)))}
+
+    assert "orders -> shipping GetQuote call 1 status 503" in faults
+
+
+def test_a_write_that_no_fault_has_affected_is_no_pass():
+    names = itertools.chain(["ann", "ann"], itertools.repeat("bob"))
+    findings = searched(Shop(lambda shop: shop.call(("couriers", f"POST /{next(names)}"))))
+
+    with pytest.raises(Inconclusive):
+        findings.violations.require_conclusive()
+
+
+def test_another_problem_does_not_hide_an_invariant_that_was_not_evaluated():
+    findings = searched(Shop(lambda shop: shop.call(QUOTE, has_timeout=False)))
+    findings.runs[0].invariants.errors["balanced"] = KeyError("total")
+
+    assert found(findings)
+    assert "KeyError" in "".join(summary.overview(findings, describe))
+
+
 def test_path_segments_that_change_between_runs_are_one_id():
     names = map("".join, itertools.permutations("abcdef"))
 
@@ -255,7 +319,9 @@ def test_a_missing_timeout_of_a_later_operation_is_found():
 
 
 def test_an_invariant_that_stays_violated_is_blamed_on_no_later_fault():
-    findings = searched(Shop(checkout_with({}, refunds=False), keeps_work=True))
+    findings = searched(
+        Shop(checkout_with({}, refunds=False, undoes_charge_on=()), keeps_work=True)
+    )
 
     assert found(findings) == {HALF_FINISHED}
     assert LOST_CHARGE in untried(findings)
