@@ -28,6 +28,7 @@ from pytest_k8sha.disaster_recovery.continuity.history import (
     on_cluster_in_use,
     outcome,
     remarks,
+    result_label,
 )
 from pytest_k8sha.disaster_recovery.continuity.incidents import SPANS, Incident
 from pytest_k8sha.reports import labels, pdf
@@ -50,6 +51,8 @@ _NOT_PASSED = {
 }
 _MARKUP = re.compile(r"[\\`*_\[\]<>|&~#$]|^[-+=]")
 """The characters that Markdown could take as markup."""
+_DATE = re.compile(r"(?<![\w/-])\d{4}-\d\d-\d\d(?![\w/-])(?![^<>]*>)")
+"""A date in HTML that is neither part of a name nor inside a tag."""
 
 
 class Binder:
@@ -72,6 +75,9 @@ class Binder:
         else:
             self.occurrences = calendar.occurrences(files.drills, history.drills, today)
 
+        self.scheduled = [
+            calendar.ScheduledDrill(entry) for entry in self.occurrences if entry.scheduled
+        ]
         self.files = files
         self.history = history
         self.today = today
@@ -103,7 +109,9 @@ class Binder:
     def headline(self) -> str:
         """A summary of the services, the drills, the improvements and the damaged records."""
         sentences = [services_headline(self.services)]
-        if self.occurrences:
+        if self.period:
+            sentences.append(schedule_headline(self.scheduled))
+        elif self.occurrences:
             overdue = sum(entry.status == "overdue" for entry in self.occurrences)
             sentences.append(f"{labels.plural(overdue, 'drill')} overdue.")
 
@@ -121,12 +129,26 @@ class Binder:
             )
         return " ".join(sentences)
 
+    def status(self, occurrence: calendar.Occurrence) -> str:
+        """Returns the status of a drill. The plan of a period and its summary both show this text."""
+        if not (self.period and occurrence.scheduled):
+            return occurrence.status
+
+        drill = calendar.ScheduledDrill(occurrence)
+        if drill.days_late:
+            return f"{labels.plural(drill.days_late, 'day')} late"
+        return drill.status
+
+    def weakness(self, improvement: Improvement) -> weaknesses.Weakness:
+        """Returns what the records show about an improvement."""
+        return next(entry for entry in self.weaknesses if entry.improvement is improvement)
+
     def doubt(self, improvement: Improvement) -> str:
         """Returns why the records do not prove a completed improvement. Empty for any other."""
-        weakness = next(entry for entry in self.weaknesses if entry.improvement is improvement)
-        if improvement.status != "completed":
+        weakness = self.weakness(improvement)
+        if improvement.status != "completed" or weakness.closed_by:
             return ""
-        return weakness.note or proof.doubt(improvement, self.history)
+        return weakness.note
 
     def documents(self, *, with_pdf: bool = False) -> dict[str, str | bytes]:
         """Returns the content of each file by its name. Raises `EnvironmentFailure` when the PDF cannot be made."""
@@ -188,7 +210,7 @@ class Binder:
         body = re.sub(r"<td>([\w-]{1,14})</td>", r'<td class="short">\1</td>', body, flags=re.ASCII)
         title = body.partition("<h1>")[2].partition("</h1>")[0]
         return Template((TEMPLATES / "page.html").read_text("utf-8")).substitute(
-            title=title, body=body
+            title=title, body=unbroken_dates(body)
         )
 
     def _environment(self) -> Environment:
@@ -210,6 +232,9 @@ class Binder:
         environment.filters.update(
             badge=labels.badge,
             limit=_limit,
+            objective=objective_text,
+            worst=_worst,
+            result=_result,
             seconds=_seconds,
             measured=_measured,
             mean_time=_mean_time,
@@ -261,6 +286,50 @@ def services_headline(services: list[readiness.Readiness]) -> str:
     return f"{text}."
 
 
+def schedule_headline(scheduled: list[calendar.ScheduledDrill]) -> str:
+    """Says how many of a period's drills ran on time."""
+    if not scheduled:
+        return "No drill was planned."
+
+    counts = Counter(drill.status for drill in scheduled)
+    parts = [
+        f"{counts['on time']} ran on time",
+        f"{counts['late']} ran late",
+        f"{counts['missed']} missed",
+    ]
+    if counts["damaged record"]:
+        parts.append(f"{counts['damaged record']} with a damaged record")
+    if counts["not yet due"]:
+        parts.append(f"{counts['not yet due']} not yet due")
+    return f"{labels.plural(len(scheduled), 'drill')} planned: {', '.join(parts)}."
+
+
+def objective_text(seconds: float) -> str:
+    """Formats an RTO or RPO in the unit of measurements and in that of the BIA, such as ``300 s (5m)``."""
+    text = f"{seconds:.10g} s"
+    if seconds and seconds % 60 == 0:
+        return f"{text} ({duration_text(seconds)})"
+    return text
+
+
+def unbroken_dates(body: str) -> str:
+    """Puts each date of an HTML body into a ``time`` element, which the style keeps on one line."""
+    return _DATE.sub(r"<time>\g<0></time>", body)
+
+
+def _result(run: DrillResult) -> str:
+    label = result_label(run)
+    return labels.badge(run.verdict) if label == run.verdict else label
+
+
+def _worst(service: readiness.Readiness, name: str) -> str:
+    """Formats the worst current measurement of ``rto`` or ``rpo``."""
+    run = service.worst_run(name)
+    if run is None:
+        return "not measured"
+    return _measured(run.objectives[name]) if run.intact else "unknown"
+
+
 def _limit(seconds: float | None) -> str:
     return "not given" if seconds is None else duration_text(seconds)
 
@@ -280,6 +349,9 @@ def _text(value: Any) -> str:
 
 def _clusters(run: DrillResult) -> list[str]:
     """Labels test clusters, so that a rehearsal is not mistaken for a production drill."""
+    if not run.intact:
+        return ["unknown"]
+
     return [
         f"{name} (test cluster)" if is_test_cluster(run.clusters.get(name, {})) else name
         for name in run.plan.clusters

@@ -318,7 +318,9 @@ def _result(check: dict[str, Any], day: date) -> dict[str, Any]:
         key: check.get(key) for key in ("title", "severity", "impact", "why", "remedy", "controls")
     }
     if check["impact"] != "observe":
-        return result(name, reason="a nightly run only reads", **texts)
+        return result(
+            name, reason="a nightly run only reads", reason_code="needs-write-access", **texts
+        )
 
     week = day.isocalendar().week
     findings = []

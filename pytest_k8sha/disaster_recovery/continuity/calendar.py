@@ -26,6 +26,7 @@ LATE = timedelta(days=90)
 """A run counts until the end of the drill's year, and at least this long after its date."""
 
 Status = Literal["planned", "due", "overdue", "done", "unscheduled"]
+Timeliness = Literal["on time", "late", "missed", "damaged record", "not yet due"]
 
 
 @dataclass
@@ -84,6 +85,32 @@ class Occurrence:
             "verdict": self.decisive.verdict if self.decisive else None,
             "runs": runs,
         }
+
+
+@dataclass(frozen=True)
+class ScheduledDrill:
+    """An entry of the calendar, and whether it was carried out on time."""
+
+    occurrence: Occurrence
+
+    @property
+    def first_run(self) -> DrillResult | None:
+        """The first run that was carried out, whatever its verdict."""
+        return next(filter(carried_out, self.occurrence.runs), None)
+
+    @property
+    def days_late(self) -> int:
+        if self.first_run is None:
+            return 0
+        return max(0, (self.first_run.started.date() - self.occurrence.drill.date).days)
+
+    @property
+    def status(self) -> Timeliness:
+        if self.first_run:
+            return "late" if self.days_late else "on time"
+        if not all(run.intact for run in self.occurrence.runs):
+            return "damaged record"
+        return "missed" if self.occurrence.status == "overdue" else "not yet due"
 
 
 def occurrences(

@@ -26,11 +26,8 @@ if TYPE_CHECKING:
 
 def check(path: Path, verifies: Iterable[str] = ()) -> None:
     """Raises `UsageError` if the file is invalid or lacks one of the ids. A missing file counts as empty."""
-    ids = (
-        [improvement.id for improvement in _Tracker([path]).files.improvements]
-        if path.exists()
-        else []
-    )
+    improvements = _Tracker([path]).files.improvements if path.exists() else []
+    ids = [improvement.id for improvement in improvements]
     for id_ in verifies:
         if id_ not in ids:
             raise UsageError(f"{path} has no such improvement", value=id_, allowed=ids)
@@ -147,9 +144,7 @@ class _Tracker:
             return False
 
         try:
-            evidence = proof.of(entry, history)
-            if evidence.heads == entry.record_heads:
-                raise Inconclusive(f"it was reopened after the {evidence.method} had passed")
+            evidence = _new_proof(entry, history)
             for other in self.files.improvements:
                 if other.id in entry.dependencies and not other.finished:
                     raise Inconclusive(f"it waits for {other.id}")
@@ -165,11 +160,8 @@ class _Tracker:
                 data["progress"] = 100
 
             data["verification"] = data.get("verification") or {}
-            notes = "; ".join(
-                filter(
-                    None, [entry.verification.notes if entry.verification else "", evidence.notes]
-                )
-            )
+            earlier_notes = entry.verification.notes if entry.verification else ""
+            notes = "; ".join(filter(None, [earlier_notes, evidence.notes]))
             fields = {
                 "method": evidence.method,
                 "result": "passed",
@@ -205,6 +197,17 @@ class _Tracker:
             re.fullmatch(rf"IMP-{year}-(\d+)", entry.id) for entry in self.files.improvements
         )
         return f"IMP-{year}-{max((int(match[1]) for match in matches if match), default=0) + 1:03}"
+
+
+def _new_proof(entry: Improvement, history: History) -> proof.Proof:
+    """Returns the proof that closes an improvement. A reopened one needs a new run. Raises `Inconclusive`."""
+    if not entry.record_heads:
+        return proof.closure(entry, history)
+
+    evidence = proof.of(entry, history)
+    if set(evidence.heads) <= set(entry.record_heads):
+        raise Inconclusive(f"it was reopened after the {evidence.method} had passed")
+    return evidence
 
 
 def improvement_for(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:

@@ -58,14 +58,12 @@ class History:
 
     def at_heads(self, heads: Collection[str]) -> History:
         """Returns the records truncated at these head hashes."""
-        return History(
-            [
-                replace(record, lines=record.lines[:length])
-                for record in self.records
-                for length, line in enumerate(record.lines, 1)
-                if line["hash"] in heads
-            ]
-        )
+        truncated = []
+        for record in self.records:
+            for length, line in enumerate(record.lines, 1):
+                if line["hash"] in heads:
+                    truncated.append(replace(record, lines=record.lines[:length]))
+        return History(truncated)
 
 
 def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> History:
@@ -193,15 +191,25 @@ def remarks(drill: drill_record.DrillResult) -> list[str]:
     return texts
 
 
+def result_label(drill: drill_record.DrillResult) -> str:
+    """Returns the word for a run's result. A tabletop tests nothing, so it is ``held`` instead of ``passed``."""
+    if not drill.intact:
+        return "not proved"
+    if drill.plan.type == "tabletop" and drill.verdict is Verdict.PASSED:
+        return "held"
+    return str(drill.verdict)
+
+
 def outcome(drill: drill_record.DrillResult) -> str:
     """Returns a summary such as ``passed on 2026-03-10`` or ``inconclusive (aborted) on 2026-03-10``."""
+    result = result_label(drill)
     day = drill.started.date()
     details = "; ".join(remarks(drill))
     if not details:
-        return f"{drill.verdict} on {day}"
+        return f"{result} on {day}"
     if drill.verdict is Verdict.PASSED:
-        return f"passed on {day} ({details})"
-    return f"{drill.verdict} ({details}) on {day}"
+        return f"{result} on {day} ({details})"
+    return f"{result} ({details}) on {day}"
 
 
 def against(objective: drill_record.Objective | None, limit: float) -> Verdict:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING
 
@@ -38,6 +38,44 @@ def of(improvement: Improvement, history: History) -> Proof:
     if criteria.check:
         return _by_check(criteria, _earliest(improvement, criteria), history)
 
+    drill = _candidates(improvement, criteria, history)[-1]
+    objection = next(_objections(drill, improvement, criteria), "")
+    if objection:
+        raise Inconclusive(f"the drill {drill.plan.name} {objection}")
+    return _by_drill(drill)
+
+
+def closure(improvement: Improvement, history: History) -> Proof:
+    """Like `of`, but dates the proof at the first of a drill's consecutive passes.
+
+    So the day on which an improvement closes does not depend on when its file is updated.
+    """
+    newest = of(improvement, history)
+    criteria = improvement.verify_by or Criteria()
+    if criteria.check:
+        return newest
+
+    first = newest
+    drills = _candidates(improvement, criteria, history)
+    for drill in reversed(drills):
+        is_elsewhere = cluster_uids(drill) != cluster_uids(drills[-1])
+        if is_elsewhere or any(_objections(drill, improvement, criteria)):
+            break
+        first = _by_drill(drill)
+
+    if first == newest:
+        return newest
+
+    # The newest run is cited too, so that it cannot close the improvement again if a person reopens it.
+    repeat = f"passed again on {newest.day} (record {newest.heads[0][:12]})"
+    notes = "; ".join(filter(None, [first.notes, repeat]))
+    return replace(first, heads=[*first.heads, *newest.heads], notes=notes)
+
+
+def _candidates(
+    improvement: Improvement, criteria: Criteria, history: History
+) -> list[DrillResult]:
+    """Returns the runs that could prove an improvement, oldest first. Raises `Inconclusive` if there is none."""
     drills = [drill for drill in history.drills if concerns(drill, improvement)]
     if criteria.only_if_listed:
         drills = [drill for drill in drills if improvement.id in drill.plan.verifies]
@@ -59,12 +97,10 @@ def of(improvement: Improvement, history: History) -> Proof:
         raise Inconclusive(
             f"the drill {criteria.drill} ran on other clusters than those of `verify_by.uids`"
         )
+    return drills
 
-    drill = drills[-1]
-    objection = next(_objections(drill, improvement, criteria), "")
-    if objection:
-        raise Inconclusive(f"the drill {drill.plan.name} {objection}")
 
+def _by_drill(drill: DrillResult) -> Proof:
     notes = [
         f"{name} {entry.measured} {entry.unit}"
         for name, entry in drill.objectives.items()

@@ -56,13 +56,11 @@ class Readiness:
     @cached_property
     def latest(self) -> list[DrillResult]:
         """The newest run of each drill on each set of clusters, so that an earlier pass cannot hide a later failure."""
-        runs = [run for run in self.runs if carried_out(run) or _may_have_failed(run)]
-        return list(
-            {
-                (run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run
-                for run in runs
-            }.values()
-        )
+        newest = {}
+        for run in self.runs:
+            if carried_out(run) or _may_have_failed(run):
+                newest[run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)] = run
+        return list(newest.values())
 
     @property
     def current(self) -> list[DrillResult]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date
 from typing import TYPE_CHECKING, Literal
 
@@ -145,8 +145,13 @@ def _apply_status(weakness: Weakness, entry: Improvement, history: History) -> N
     """Sets the state from the team's file, as far as the records confirm it."""
     weakness.improvement = entry
     if entry.status == "completed":
-        if not weakness.closed_by:
+        if weakness.closed_by:
+            _prefer_cited_run(weakness, history)
+        else:
             _verify_completion(weakness, history)
+
+        if weakness.closed_by and entry.completed_at not in {None, weakness.ended}:
+            weakness.note = f"It was marked as completed on {entry.completed_at}."
         return
 
     # The team may have reopened it, or it may wait for another improvement.
@@ -156,6 +161,15 @@ def _apply_status(weakness: Weakness, entry: Improvement, history: History) -> N
         )
     weakness.closed_by = None
     weakness.state = "cancelled" if entry.status == "cancelled" else "open"
+
+
+def _prefer_cited_run(weakness: Weakness, history: History) -> None:
+    """Uses the run that the team's file cites, if it is a proof too, so that a weakness has only one closure."""
+    cited = replace(weakness, closed_by=None)
+    _verify_completion(cited, history)
+    if cited.closed_by and cited.ended != weakness.ended:
+        weakness.note = f"The drill had also passed on {weakness.ended}."
+        weakness.closed_by = cited.closed_by
 
 
 def _verify_completion(weakness: Weakness, history: History) -> None:
@@ -168,7 +182,7 @@ def _verify_completion(weakness: Weakness, history: History) -> None:
         return
 
     cited = history.at_heads(entry.record_heads)
-    evidence = proof.of(entry, cited)
+    evidence = proof.closure(entry, cited)
     if weakness.found_by and weakness.found_by[-1].started.date() > evidence.day:
         weakness.state = "open"
         weakness.note = f"It was found again after the pass of {evidence.day}."

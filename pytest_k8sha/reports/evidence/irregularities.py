@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
 from pytest_k8sha.disaster_recovery.continuity.history import outcome
+from pytest_k8sha.disaster_recovery.continuity.period import Period
+from pytest_k8sha.reports.continuity import objective_text
+from pytest_k8sha.reports.drill import DrillReport
 from pytest_k8sha.reports.labels import listed, plural
 
 if TYPE_CHECKING:
@@ -34,6 +36,7 @@ class Irregularity:
 def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     """Returns the irregularities of a period. ``attachments`` has the damaged ones, with the reason."""
     found = [*_damaged_records(summary), *_schedule(summary), *_runs(summary), *_nights(summary)]
+    found += _expired_exceptions(summary)
     for service in summary.services:
         found += _long_incidents(summary, service)
         found += _changed_objectives(service)
@@ -97,7 +100,7 @@ def _runs(summary: Summary) -> Iterator[Irregularity]:
 def _not_passed(summary: Summary, run: DrillResult) -> Irregularity:
     """Describes a run that did not pass, and whether later runs closed all of its findings."""
     kind = "Failed drill" if run.verdict is Verdict.FAILED else "Inconclusive drill"
-    text = f"{run.plan.name} {outcome(run)}."
+    text = f"{run.plan.name} {outcome(run)}{_missed_objectives(run)}."
     weaknesses = [entry for entry in summary.weaknesses if run in entry.found_by]
     if not weaknesses:
         return Irregularity(kind, text, "C", (run,))
@@ -111,6 +114,28 @@ def _not_passed(summary: Summary, run: DrillResult) -> Irregularity:
     closing = {later.id: later for later in map(summary.closing_run, weaknesses) if later}
     text += f" Corrected: a run that passed on {max(days)} closed its findings."
     return Irregularity(kind, text, "D", (run, *closing.values()))
+
+
+def _missed_objectives(run: DrillResult) -> str:
+    """Returns a text such as ``: RTO [412, 413] s against ≤ 300 s``. Empty if the run met its objectives."""
+    missed = []
+    for objective in run.objectives.values():
+        if objective.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
+            measured = f"{DrillReport.label(objective)} {DrillReport.measured(objective)}"
+            missed.append(f"{measured} against {DrillReport.target(objective).strip()}")
+    return f": {listed(missed, 3)}" if missed else ""
+
+
+def _expired_exceptions(summary: Summary) -> Iterator[Irregularity]:
+    """Yields the exceptions that ended while their findings still failed."""
+    for exception in summary.nights.exceptions.values():
+        days = exception.unfixed_on
+        if days:
+            text = (
+                f"{listed(sorted(exception.unfixed), 2)} still failed on {plural(len(days), 'night')} "
+                f"after the exception expired or was removed: {Period(min(days), max(days))}."
+            )
+            yield Irregularity("Expired exception", text, "E")
 
 
 def _nights(summary: Summary) -> Iterator[Irregularity]:
@@ -143,8 +168,8 @@ def _long_incidents(summary: Summary, entry: Readiness) -> Iterator[Irregularity
         outage = incident.time_to("recover") or 0
         if started and started.date() in summary.period and outage > service.rto:
             text = (
-                f"{incident.id} of {started.date()} lasted {duration_text(outage)}, "
-                f"more than the RTO of {service.name} ({duration_text(service.rto)})."
+                f"{incident.id} of {started.date()} lasted {objective_text(outage)}, "
+                f"more than the RTO of {service.name}, {objective_text(service.rto)}."
             )
             yield Irregularity("Incident", text, "A")
 
@@ -163,7 +188,7 @@ def _changed_objectives(entry: Readiness) -> Iterator[Irregularity]:
         for limit, run in last_runs.items():
             direction = "relaxed" if current > limit else "tightened"
             text = (
-                f"The {name.upper()} of {entry.service.name} was {duration_text(limit)} on {run.started.date()}, "
-                f"and has since been {direction} to {duration_text(current)}."
+                f"The {name.upper()} of {entry.service.name} was {objective_text(limit)} on {run.started.date()}, "
+                f"and has since been {direction} to {objective_text(current)}."
             )
             yield Irregularity("Changed objective", text, "C", (run,))

@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
 from functools import cached_property
 from itertools import groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from pytest_k8sha.core import fast_json, garbage_collection, limits
+from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.disaster_recovery.continuity.history import is_test_cluster
 from pytest_k8sha.disaster_recovery.continuity.period import Period
-from pytest_k8sha.reports import threshold
+from pytest_k8sha.reports import prerequisites, threshold
+from pytest_k8sha.reports.evidence.night_coverage import Category, category
+from pytest_k8sha.reports.evidence.night_exceptions import AppliedException, ExceptionLog
 from pytest_k8sha.reports.fields import moment
 from pytest_k8sha.reports.history.suggestions import as_problems
 from pytest_k8sha.reports.history.tracker import Case, Tracker
@@ -39,7 +42,9 @@ _DECIDING_FIELDS = {
 """By kind of line, the fields that decide whether a run is complete, and which problems it has."""
 _FINDING_FIELDS = ("subject", "verdict", "code", "suggestion", "purpose")
 
-State = Literal["checked", "the run broke", "damaged record", "only on a test cluster", "no record"]
+State = Literal[
+    "checked", "incomplete run", "damaged record", "only on a test cluster", "no record"
+]
 
 
 @dataclass
@@ -53,6 +58,13 @@ class NightlyRun:
     reason: str = ""
     on_test_cluster: bool = False
     totals: Totals | None = None
+    coverage: Counter[Category] = field(default_factory=Counter)
+    needs: str = ""
+    """What the checks that were not evaluated would need."""
+    suggestions: list[tuple[str, str]] = field(default_factory=list)
+    """The check and the id of each suggestion."""
+    accepted: set[str] = field(default_factory=set)
+    """The ids of the findings that an exception accepted."""
     has_open_checks: bool = False
     """Whether a check left a subject without a verdict."""
     filter_notice: str = ""
@@ -78,12 +90,11 @@ class Gap:
 
 
 @dataclass
-class AppliedException:
-    """An exception as the reports of the nights state it. ``reports`` has one of them for each day."""
+class Suggestions:
+    """The distinct suggestions of one check, and the nights on which it made any."""
 
-    justification: str
-    findings: set[str] = field(default_factory=set)
-    reports: dict[date, Path] = field(default_factory=dict)
+    ids: set[str] = field(default_factory=set)
+    days: set[date] = field(default_factory=set)
 
 
 @dataclass
@@ -98,6 +109,41 @@ class Nights:
     unknown_exceptions: set[date] = field(default_factory=set)
     """The checked nights whose report is missing or unreadable."""
     damaged: dict[Path, str] = field(default_factory=dict)
+    check_titles: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def checked_runs(self) -> list[NightlyRun]:
+        return [run for run in self.runs if run.state == "checked"]
+
+    @cached_property
+    def last_checked(self) -> dict[str, NightlyRun]:
+        """The last run of each cluster that counts as checked."""
+        return {run.cluster: run for run in self.checked_runs}
+
+    @cached_property
+    def suggestions(self) -> dict[str, Suggestions]:
+        """By check."""
+        by_check: dict[str, Suggestions] = {}
+        for run in self.checked_runs:
+            for check, id_ in run.suggestions:
+                entry = by_check.setdefault(check, Suggestions())
+                entry.ids.add(id_)
+                entry.days.add(run.day)
+        return by_check
+
+    def state_of(self, problem: Case) -> Literal["gone", "accepted", "open"]:
+        """Returns the state of a problem on the last night on which its cluster was checked."""
+        if problem.closed:
+            return "gone"
+
+        last = self.last_checked.get(problem.cluster)
+        if last and last.accepted.issuperset(problem.findings):
+            return "accepted"
+        return "open"
+
+    @property
+    def problem_counts(self) -> Counter[str]:
+        return Counter(map(self.state_of, self.problems))
 
     @cached_property
     def by_cluster(self) -> dict[str, list[NightlyRun]]:
@@ -121,11 +167,12 @@ class Nights:
     @property
     def partly_checked(self) -> int:
         """The number of checked nights on which some checks had no verdict, or covered only some namespaces."""
-        checked = [run for run in self.runs if run.state == "checked"]
-        return len({run.day for run in checked if run.has_open_checks or run.filter_notice})
+        return len(
+            {run.day for run in self.checked_runs if run.has_open_checks or run.filter_notice}
+        )
 
     def _gaps_of(self, cluster: str) -> list[Gap]:
-        # A complete run counts for its day, also if another run of that day broke.
+        # A complete run counts for its day, also if another run of that day is incomplete.
         complete_last = sorted(self.by_cluster[cluster], key=lambda run: run.state == "checked")
         by_day = {run.day: run for run in complete_last}
 
@@ -157,6 +204,7 @@ def _folder_time(folder: Path) -> datetime | None:
 def load(stores: Iterable[Path], period: Period, today: date) -> Nights:
     """Reads the nights of a period from the folders of stores, with one record in memory at a time."""
     nights = Nights(period.until(today).days)
+    unread = []
     for (folder, cluster), paths in _records(stores).items():
         started = _start(paths[0]) or _folder_time(folder)
         if started is None:
@@ -165,22 +213,22 @@ def load(stores: Iterable[Path], period: Period, today: date) -> Nights:
 
         nights.oldest_stored = min(nights.oldest_stored, started.date())
         if started.date() in period.until(today):
-            nights.runs.append(NightlyRun(cluster, started, paths))
-    nights.runs.sort(key=lambda run: run.started)
+            unread.append(NightlyRun(cluster, started, paths))
+    unread.sort(key=lambda run: run.started)
 
     # Tonight's run may still be to come.
-    if today in period and all(run.day != today for run in nights.runs):
+    if today in period and all(run.day != today for run in unread):
         nights.days.remove(today)
 
-    for runs in nights.by_cluster.values():
+    for runs in grouped((run.cluster, run) for run in unread).values():
         _read_cluster(runs, nights)
+
+    nights.runs.sort(key=lambda run: run.started)
     nights.problems.sort(
         key=lambda case: (bool(case.closed), -severity_rank(case.severity), case.since)
     )
 
-    reports = {run.sarif: run.day for run in nights.runs if run.state == "checked"}
-    for path, day in reports.items():
-        _read_exceptions(path, day, nights)
+    _read_exceptions(nights)
     return nights
 
 
@@ -205,29 +253,52 @@ def _start(path: Path) -> datetime | None:
     return None
 
 
-def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
-    """Evaluates the runs of one cluster, and follows its problems from night to night."""
-    # Separate trackers, so that a test cluster of the same name closes no problem of the cluster in use.
-    trackers: dict[bool, Tracker] = {}
-    model = None
-    previous = None
-    for run in runs:
-        records = _read_records(run, nights.damaged)
+class _ClusterReader:
+    """Evaluates the runs of one cluster, oldest first, and follows its problems from night to night."""
+
+    def __init__(self, nights: Nights) -> None:
+        self.trackers: dict[bool, Tracker] = {}
+        """By whether it is a test cluster, which must close no problem of a cluster in use with the same name."""
+        self._nights = nights
+        self._previous: NightlyRun | None = None
+        self._outcomes: list[object] = []
+
+    # The records are freed on return, so the collector never has to scan them.
+    @garbage_collection.paused()
+    def read(self, run: NightlyRun) -> NightlyRun:
+        """Returns the run with its results."""
+        records = _read_records(run, self._nights.damaged)
         if not records:
-            continue
+            return run
 
         # Loading results and grouping them into problems is slow, and most nights are like the one before.
         outcomes = _outcomes(records)
-        has_changed = outcomes != previous
-        previous = outcomes
-        if model is None or has_changed:
-            model = merge(records)
+        if self._previous and outcomes == self._outcomes:
+            return replace(
+                self._previous, started=run.started, paths=run.paths, digests=run.digests
+            )
 
+        model = merge(records)
         _evaluate(run, model)
-        if has_changed and run.state == "checked":
-            tracker = trackers.setdefault(run.on_test_cluster, Tracker())
+        if run.state == "checked":
+            tracker = self.trackers.setdefault(run.on_test_cluster, Tracker())
             tracker.add(str(run.day), run.started, model)
+            run.suggestions = _suggestions(tracker)
+            for result in model.results:
+                self._nights.check_titles[result.check] = result.title
 
+        self._previous = run
+        self._outcomes = outcomes
+        return run
+
+
+def _read_cluster(unread: list[NightlyRun], nights: Nights) -> None:
+    """Adds the runs and the problems of one cluster."""
+    reader = _ClusterReader(nights)
+    runs = [reader.read(run) for run in unread]
+    nights.runs += runs
+
+    trackers = reader.trackers
     if len(trackers) > 1:
         del trackers[True]
         for run in runs:
@@ -240,7 +311,15 @@ def _read_cluster(runs: list[NightlyRun], nights: Nights) -> None:
             nights.problems += as_problems(case, tracker.nights)
 
 
-@garbage_collection.paused()
+def _suggestions(tracker: Tracker) -> list[tuple[str, str]]:
+    """Returns the check and the id of each suggestion that the latest night made."""
+    pairs = []
+    for case in tracker.open.values():
+        if case.suggestion and case.state in {"open", "worse"}:
+            pairs += [(finding.offender.check, case.id) for finding in case.findings.values()]
+    return pairs
+
+
 def _read_records(run: NightlyRun, damaged: dict[Path, str]) -> list[hash_chain.RecordFile]:
     """Reads and verifies the records of a run. If one is damaged, marks the run and returns none."""
     records = []
@@ -266,15 +345,17 @@ def _read_records(run: NightlyRun, damaged: dict[Path, str]) -> list[hash_chain.
 
 
 def _evaluate(run: NightlyRun, model: ReportModel) -> None:
-    """Fills in the results of a run, or why it broke."""
+    """Fills in the results of a run, or why it is incomplete."""
     defects = [cluster.problem for cluster in model.missing] or threshold.unproved(model)
     if defects:
-        run.state = "the run broke"
+        run.state = "incomplete run"
         run.reason = "; ".join(defects)
         return
 
     run.on_test_cluster = any(is_test_cluster(cluster.facts) for cluster in model.clusters)
     run.totals = model.totals
+    run.coverage = Counter(map(category, model.results))
+    run.needs = prerequisites.summary(model)
     run.has_open_checks = any(map(threshold.is_open, model.results))
     run.filter_notice = model.filter_notice
 
@@ -295,26 +376,17 @@ def _outcomes(records: list[hash_chain.RecordFile]) -> list[object]:
     return outcomes
 
 
-def _read_exceptions(path: Path, day: date, nights: Nights) -> None:
-    """Adds the exceptions that a night applied. Today's exceptions file cannot tell: it has changed since."""
-    try:
-        accepted = _accepted_findings(path)
-    except (OSError, UsageError, ValueError, LookupError, TypeError):
-        nights.unknown_exceptions.add(day)
-        return
+def _read_exceptions(nights: Nights) -> None:
+    """Adds the exceptions that the checked nights applied. The clusters of a night share one report."""
+    log = ExceptionLog()
+    by_report = grouped((run.sarif, run) for run in nights.checked_runs)
+    for path, runs in by_report.items():
+        day = runs[-1].day
+        accepted = log.read(path, day)
+        if accepted is None:
+            nights.unknown_exceptions.add(day)
+            continue
 
-    for justification, finding in accepted:
-        exception = nights.exceptions.setdefault(justification, AppliedException(justification))
-        exception.findings.add(finding)
-        exception.reports[day] = path
-
-
-def _accepted_findings(path: Path) -> list[tuple[str, str]]:
-    """Returns the justification and the name of each suppressed result in a SARIF file."""
-    log = fast_json.loads(limits.read_bytes(path))
-    accepted = []
-    for result in log["runs"][0]["results"]:
-        for suppression in result["suppressions"]:
-            subject = result["locations"][0]["logicalLocations"][0]["fullyQualifiedName"]
-            accepted.append((str(suppression["justification"]), f"{subject} ({result['ruleId']})"))
-    return accepted
+        for run in runs:
+            run.accepted = accepted
+    nights.exceptions = log.applied

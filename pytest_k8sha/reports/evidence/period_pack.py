@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -9,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import history
-from pytest_k8sha.disaster_recovery.continuity.entries import duration_text
 from pytest_k8sha.reports import drill_changes, html, pdf
+from pytest_k8sha.reports.continuity import objective_text, unbroken_dates
 from pytest_k8sha.reports.drill import DrillReport
 from pytest_k8sha.reports.evidence import irregularities
 from pytest_k8sha.reports.evidence.pack import Pack, sign_and_write
@@ -24,8 +25,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.evidence.period_summary import Summary
     from pytest_k8sha.reports.evidence.signing import SigningKey
 
-_FIRST_PAGE_ROWS = 8
-"""How many irregularities fit on the first page."""
+_FIRST_PAGE_LINES = 16
+"""How many lines of irregularities fit on the first page."""
+_LINE_LENGTH = 85
 
 
 def make(
@@ -54,14 +56,17 @@ def make(
         "on_test_cluster": history.on_test_cluster,
         "changes": drill_changes.compare,
         "remarks": history.remarks,
-        "duration": duration_text,
+        "objective_text": objective_text,
+        "result_label": history.result_label,
         "masked": Redactor().text,
         "drill_report": DrillReport,
     }
 
     def page(template: str, *, links: bool = True) -> str:
         footer = f"Evidence for {summary.period} · key {key.public.fingerprint}"
-        return html.document(template, footer, links=links, **context)
+        document = html.document(template, footer, links=links, **context)
+        head, tag, body = document.partition("<body>")
+        return head + tag + unbroken_dates(body)
 
     files = contents.files
     files["report.html"] = page("period").encode()
@@ -93,7 +98,7 @@ def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
     ]
     services = len(summary.services) - len(proved)
     weaknesses = sum(entry.state != "closed" for entry in summary.weaknesses)
-    problems = sum(not case.closed for case in summary.nights.problems)
+    problems = summary.nights.problem_counts
     return [
         (
             services,
@@ -101,7 +106,8 @@ def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
             "services not proved on a cluster in use",
         ),
         (weaknesses, "weakness not closed", "weaknesses not closed"),
-        (problems, "open problem from nightly checks", "open problems from nightly checks"),
+        (problems["open"], "open problem from nightly checks", "open problems from nightly checks"),
+        (problems["accepted"], "accepted problem", "accepted problems"),
     ]
 
 
@@ -126,7 +132,14 @@ def _split(found: list[Irregularity]) -> tuple[list[Irregularity], list[Irregula
         seen[entry.kind] += 1
         ranks.append((seen[entry.kind], position))
 
-    chosen = {position for _, position in sorted(ranks)[:_FIRST_PAGE_ROWS]}
+    chosen: set[int] = set()
+    lines = 0
+    for _, position in sorted(ranks):
+        lines += math.ceil(len(found[position].text) / _LINE_LENGTH)
+        if chosen and lines > _FIRST_PAGE_LINES:
+            break
+        chosen.add(position)
+
     first_page = [entry for position, entry in enumerate(found) if position in chosen]
     rest = [entry for position, entry in enumerate(found) if position not in chosen]
     return first_page, rest
@@ -173,9 +186,10 @@ def _predicate(
         summary.services_answer,
         summary.schedule_answer,
         summary.nights_answer,
+        summary.coverage_answer,
     ]
     return {
-        "summary": " ".join(sentences),
+        "summary": " ".join(filter(None, sentences)),
         "period": {
             "first": str(summary.period.first),
             "last": str(summary.period.last),

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity import history, readiness
-from pytest_k8sha.reports.continuity import Binder, services_headline
+from pytest_k8sha.reports.continuity import Binder, schedule_headline, services_headline
 from pytest_k8sha.reports.evidence import nights
+from pytest_k8sha.reports.evidence.night_coverage import describe
 from pytest_k8sha.reports.labels import listed, plural
 from pytest_k8sha.reports.model import WORST_FIRST
 
@@ -21,39 +21,10 @@ if TYPE_CHECKING:
     from datetime import date
 
     from pytest_k8sha.core.safety.hash_chain import RecordFile
-    from pytest_k8sha.disaster_recovery.continuity.calendar import Occurrence
     from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult
     from pytest_k8sha.disaster_recovery.continuity.files import Files
     from pytest_k8sha.disaster_recovery.continuity.period import Period
     from pytest_k8sha.disaster_recovery.continuity.weaknesses import Weakness
-
-Status = Literal["on time", "late", "missed", "damaged record", "not yet due"]
-
-
-@dataclass(frozen=True)
-class ScheduledDrill:
-    """An entry of the calendar, and whether it was carried out on time."""
-
-    occurrence: Occurrence
-
-    @property
-    def first_run(self) -> DrillResult | None:
-        """The first run that was carried out, whatever its verdict."""
-        return next(filter(history.carried_out, self.occurrence.runs), None)
-
-    @property
-    def days_late(self) -> int:
-        if self.first_run is None:
-            return 0
-        return max(0, (self.first_run.started.date() - self.occurrence.drill.date).days)
-
-    @property
-    def status(self) -> Status:
-        if self.first_run:
-            return "late" if self.days_late else "on time"
-        if not all(run.intact for run in self.occurrence.runs):
-            return "damaged record"
-        return "missed" if self.occurrence.status == "overdue" else "not yet due"
 
 
 class Summary:
@@ -67,7 +38,7 @@ class Summary:
         self.has_ended = period.last < binder.written
 
         self.runs = [run for run in binder.history.drills if run.started.date() in period]
-        self.scheduled = [ScheduledDrill(entry) for entry in binder.occurrences if entry.scheduled]
+        self.scheduled = binder.scheduled
 
         # Only the runs of the period count, although the plan accepts earlier ones.
         self.services = readiness.of(binder.files, self.runs, self.day)
@@ -139,20 +110,7 @@ class Summary:
 
     @property
     def schedule_answer(self) -> str:
-        if not self.scheduled:
-            return "No drill was planned."
-
-        counts = Counter(drill.status for drill in self.scheduled)
-        parts = [
-            f"{counts['on time']} ran on time",
-            f"{counts['late']} ran late",
-            f"{counts['missed']} missed",
-        ]
-        if counts["damaged record"]:
-            parts.append(f"{counts['damaged record']} with a damaged record")
-        if counts["not yet due"]:
-            parts.append(f"{counts['not yet due']} not yet due")
-        return f"{plural(len(self.scheduled), 'drill')} planned: {', '.join(parts)}."
+        return schedule_headline(self.scheduled)
 
     @property
     def runs_answer(self) -> str:
@@ -194,28 +152,40 @@ class Summary:
 
         subject = clusters[0] if len(clusters) == 1 else f"all of {listed(clusters)}"
         total = plural(len(self.nights.days), "night")
-        return f"The checks of {subject} ran to their end on {self.nights.checked()} of {total}."
+        return f"The checks of {subject} completed on {self.nights.checked()} of {total}."
+
+    @property
+    def coverage_answer(self) -> str:
+        return describe([run.coverage for run in self.nights.checked_runs])
 
     @property
     def problems_answer(self) -> str:
-        if all(run.state != "checked" for run in self.nights.runs):
+        if not self.nights.checked_runs:
             return ""
 
-        problems = self.nights.problems
-        closed = sum(bool(case.closed) for case in problems)
+        counts = self.nights.problem_counts
         return (
-            f"They found {plural(len(problems), 'problem')}: {closed} gone on a later night, "
-            f"{len(problems) - closed} still open, including accepted ones."
+            f"The checks found {plural(counts.total(), 'problem')}: {counts['gone']} gone on a later night, "
+            f"{counts['accepted']} accepted by an exception, {counts['open']} open."
+        )
+
+    @property
+    def suggestions_answer(self) -> str:
+        by_check = self.nights.suggestions
+        if not by_check:
+            return ""
+
+        ids = {id_ for entry in by_check.values() for id_ in entry.ids}
+        return (
+            f"{listed(sorted(by_check), 3)} also failed, with {plural(len(ids), 'suggestion')}: "
+            "good practices that were not followed, without a known consequence on the cluster."
         )
 
 
 def _result(run: DrillResult) -> str:
-    """Returns how a run is counted. A tabletop that was held has not passed a test."""
-    if not run.intact:
-        return "with a damaged record"
-    if run.plan.type == "tabletop" and run.verdict is Verdict.PASSED:
-        return "held as a tabletop"
-    return str(run.verdict)
+    """Returns the words that follow a number of such runs."""
+    label = history.result_label(run)
+    return {"not proved": "with a damaged record", "held": "held as a tabletop"}.get(label, label)
 
 
 def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> Summary:

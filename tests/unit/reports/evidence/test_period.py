@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
@@ -21,6 +21,7 @@ from pytest_k8sha.disaster_recovery.continuity import files
 from pytest_k8sha.disaster_recovery.continuity.period import Period
 from pytest_k8sha.reports import controls, pdf
 from pytest_k8sha.reports.evidence import archive, irregularities, period_summary
+from pytest_k8sha.reports.evidence.night_coverage import Category
 from pytest_k8sha.reports.evidence.signing import SigningKey
 from pytest_k8sha.reports.nightly import store
 from tests.unit import history_sample, year_sample
@@ -89,7 +90,7 @@ def test_a_year_with_its_irregularities() -> None:
     assert predicate["weaknesses"] == {"closed": 1, "open": 2}
     assert predicate["nights"] == {"checked": 357, "total": 365}
     assert predicate["services"]["reporting"] == "inconclusive"
-    assert len(predicate["irregularities"]) == 8
+    assert len(predicate["irregularities"]) == 9
 
     content = archive.read(PACK)
     assert pdf.page_count(content["report.pdf"]) <= 6
@@ -106,6 +107,135 @@ def test_a_year_with_its_irregularities() -> None:
 
     edit(Path("pack/plan/plan.html"), "overdue", "done")
     assert "plan/plan.html" in k8sha("verify pack --key pub", 1)
+
+
+def first_page() -> str:
+    """Packs the year, and returns the HTML of the summary's first page."""
+    pack()
+    body = archive.read(PACK)["report.html"].decode().partition("<body>")[2]
+    return body.partition("</section>")[0]
+
+
+def test_a_late_update_closes_an_improvement_at_the_first_pass() -> None:
+    """The file, the plan and the summary agree. After a reopening, neither pass closes it again."""
+    write_drill(HERE, "03-11", "shop-zone", 950)
+    head = hash_chain.read(write_drill(HERE, "03-27", "shop-zone", 50)).head
+    write_drill(HERE, "09-16", "shop-zone", 50)
+    k8sha("bcp update improvements.yaml")
+
+    (weakness,) = summary().weaknesses
+    assert weakness.ended == weakness.improvement.completed_at == day_of("03-27")
+    assert weakness.improvement.record_heads[0] == head
+    assert re.search(f"2025-03-27.*{head[:12]}", summary().binder.documents()["improvements.md"])
+    assert states("2025-01-01..2025-06-30") == ["closed"]
+
+    edit(Path("improvements.yaml"), '"completed"', "open")
+    k8sha("bcp update improvements.yaml")
+    assert states() == ["open"]
+
+
+def test_a_file_that_cites_a_later_pass_has_one_closure() -> None:
+    """Earlier releases wrote such files."""
+    write_drill(HERE, "03-11", "shop-zone", 950)
+    later = write_drill(HERE, "09-16", "shop-zone", 50)
+    k8sha("bcp update improvements.yaml")
+    write_drill(HERE, "03-27", "shop-zone", 50)
+
+    year = summary()
+    (weakness,) = year.weaknesses
+    assert weakness.ended == weakness.improvement.completed_at
+    assert year.closing_run(weakness).records[0].path == later
+
+
+def test_the_plan_and_the_summary_use_the_same_statuses() -> None:
+    """The JSON of the calendar keeps its values."""
+    names = ("shop-zone", "shop-restore", "region-tabletop", "reporting-restore")
+    year_sample.write_files(HERE, [("03-11", name, name) for name in names])
+    write_drill(HERE, "03-20", "shop-zone", 50)
+    write_tabletop(HERE, "03-11", "03-11", {})
+    DAMAGE["edited figure"](write_drill(HERE, "03-11", "reporting-restore", 50))
+
+    pack()
+    content = archive.read(PACK)
+    for page in ("report.html", "plan/plan.html"):
+        for status in (
+            ">9 days late<",
+            ">missed<",
+            ">held",
+            ">damaged record<",
+            ">not proved",
+            ">unknown<",
+        ):
+            assert status.encode() in content[page], page
+    assert b"overdue" not in content["plan/plan.html"]
+    assert b"prod" not in content["plan/runbook-reporting.html"]
+
+    drills = [entry.as_dict() for entry in summary().binder.occurrences]
+    assert [drill["status"] for drill in drills] == ["done", "overdue", "done", "overdue"]
+
+
+def test_checks_without_a_verdict_and_suggestions_are_counted() -> None:
+    """A suggestion of two nights counts once, and a check that could not run is not one that does not apply."""
+    results = history_sample.checks({year_sample.IMAGE: [history_sample.WEB]})
+    results.append(history_sample.result("X-1", history_sample.finding("a", "inconclusive")))
+    for number, code in enumerate(("needs-write-access", "requirement-unknown", "other", None)):
+        results.append(history_sample.result(f"Y-{number}", reason_code=code))
+
+    days = (datetime(2025, 2, 1, tzinfo=UTC) - history_sample.START).days
+    history_sample.write(Path("store/nights/a/record-prod.jsonl"), days, results)
+    history_sample.write(Path("store/nights/b/record-prod.jsonl"), days + 1, results[:-1])
+
+    year = summary()
+    assert year.nights.runs[0].coverage == {
+        Category.EVALUATED: 3,
+        Category.INCONCLUSIVE: 1,
+        Category.BLOCKED: 2,
+        Category.NOT_APPLICABLE: 1,
+        Category.UNKNOWN: 1,
+    }
+    suggestions = year.nights.suggestions[year_sample.IMAGE]
+    assert (len(suggestions.ids), len(suggestions.days), year.nights.problems) == (1, 2, [])
+
+    page = first_page()
+    assert "3 to 4 not evaluated" in page
+    assert re.search(f"{year_sample.IMAGE}.*1 suggestion", page)
+
+
+def test_a_finding_that_outlives_its_exception_is_an_irregularity() -> None:
+    """Its problem is accepted, then open, then gone. The nights before the exception do not count."""
+    for day in ("02-04", "03-31", "04-01", "04-21", "04-22"):
+        write_night(HERE, day_of(day))
+
+    (expired,) = (
+        entry for entry in irregularities.of(summary(), {}) if entry.kind == "Expired exception"
+    )
+    assert re.search("search/cache.* 2 nights.*04-01.*04-21", expired.text)
+
+    assert summary("2025-01-01..2025-03-31").nights.problem_counts == {"accepted": 2}
+    assert summary("2025-01-01..2025-04-21").nights.problem_counts == {"accepted": 1, "open": 1}
+    assert summary().nights.problem_counts == {"accepted": 1, "gone": 1}
+
+
+def test_the_first_page_has_the_figures_of_a_failure() -> None:
+    """An objective has one form, and no date can break across lines."""
+    write_drill(HERE, "03-11", "shop-zone", 412, rto_limit=300)
+    write_drill(HERE, "03-12", "shop-zone", 50)
+
+    page = first_page()
+    assert re.search(r"\[412, 413\] s.*300 s", page)
+    assert page.count("15m") == page.count("900 s (15m)") == 2
+    assert "<time>2025-03-11</time>" in page
+    assert " 2025-03-11" not in page
+
+
+def test_the_first_page_counts_the_irregularities_that_it_omits() -> None:
+    """Those that it shows and those that it announces add up."""
+    days = [day_of("01-01") + timedelta(weeks=week) for week in range(30)]
+    year_sample.write_files(HERE, [(str(day), "Loss of a zone", "shop-zone") for day in days])
+
+    page = first_page()
+    (omitted,) = re.findall(r"missed drill \((\d+)\)", page)
+    assert page.count("Missed drill") + int(omitted) == 30
 
 
 DAMAGE = {
@@ -254,7 +384,7 @@ def test_only_complete_and_intact_nights_on_the_cluster_count() -> None:
     assert (nights.checked(), len(nights.days)) == (2, 9)
     assert [(gap.period.first.day, gap.state) for gap in nights.gaps] == [
         (20, "no record"),
-        (23, "the run broke"),
+        (23, "incomplete run"),
         (24, "damaged record"),
         (25, "damaged record"),
         (26, "only on a test cluster"),
@@ -379,8 +509,8 @@ def test_a_confirmation_replaces_only_the_bundled_warning() -> None:
 
 
 def test_the_headline_of_the_plan_has_what_its_tables_have() -> None:
-    """An overdue drill of a past year, and that only a test cluster was used."""
+    """A missed drill of a past year, and that only a test cluster was used."""
     write_drill(HERE, "04-01", "payments-failover", 50, cluster=TEST_CLUSTER)
     headline = k8sha("bcp render --year 2025").splitlines()[0]
-    assert "1 drill overdue" in headline
+    assert "1 missed" in headline
     assert "No result is from a cluster in use" in headline
