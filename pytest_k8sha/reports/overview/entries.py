@@ -74,12 +74,12 @@ class Entries:
             evidence = []  # the title quotes it already
         fix = self._fix(item)
         if finding.call:
-            evidence = wrap(finding.seen, _INDENT)
+            evidence = wrap(finding.seen, _INDENT, limit=limit)
             fix += self._replay(item)
 
         versions = [(ENTRY, [*start, *fix]), (EXTRA, [*start, *evidence, *fix])]
         if finding.call and item.severity == "critical":
-            # Only the finding names the violated invariant, and the calls that had succeeded.
+            # Only the finding names the violated invariant.
             versions.insert(1, (EXPLANATION, [*start, *evidence, *fix]))
         if number == 1:
             # Even the smallest screen names the most urgent problem.
