@@ -54,7 +54,7 @@ EXPECTED: dict[str, tuple[int, list[str]]] = {
         ],
     ),
     "data": (
-        14,
+        15,  # the missing budget of the database is a problem, and that of Kafka Connect a suggestion
         [
             "Namespaces streaming and warehouse lack a default-deny NetworkPolicy",
             "Namespaces streaming and warehouse do not fully apply Pod Security",
