@@ -139,6 +139,7 @@ class FaultSearch:
             test.ready_namespaces,
             invariants=invariants_of(case.item),
             progress=self._session.progress.say,
+            shows_results=bool(spec.replay),
         )
         with runner.started() as first:
             # Only the run without a fault may skip the test. Under a fault, a skip counts as a failure.

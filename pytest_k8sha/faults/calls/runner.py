@@ -47,6 +47,8 @@ class ProxiedTest:
     """The calls that are also made while the test does not run, as by probes."""
     invariants: Invariants = field(default_factory=Invariants)
     progress: Callable[[str], None] = lambda _: None
+    shows_results: bool = False
+    """Whether to show the result of each run with faults at once, before the wait for invariants and for recovery."""
     stated_late: bool = False
     """Whether the test, without faults, makes no call after it has stated its last invariant."""
     _calls_before_invariant: int | None = None
@@ -107,6 +109,13 @@ class ProxiedTest:
     def run(self, faults: Faults) -> Run:
         """Runs the test once with these faults, and checks its invariants after they have ended."""
         run = self._run_test(faults)
+        if faults and self.shows_results:
+            # Only the class is shown: pytest's report has the message, with its secrets masked.
+            outcome = f"raised {type(run.error).__name__}" if run.error else "returned"
+            self.progress(
+                f"calls affected by the fault: {len(run.hits(faults[-1]))}; the test function {outcome}"
+            )
+
         if not self.invariants:
             return run
 

@@ -190,8 +190,11 @@ class Search:
         suspects = self._unverified
         run, is_trusted = self._execute(faults)
         self.results[faults] = run
-        if self.incomplete:
+        is_reproduced = faults == self.replay and bool(run.invariants.violations)
+        if self.incomplete or is_reproduced:
+            self._unverified = []
             return True
+
         if is_trusted and not self._careful:
             return run.failed or self._failures_repeat(suspects)
         if not self._verify():
