@@ -62,8 +62,8 @@ class Violations:
         doubts = []
         for run in self.search.violating:
             for name in sorted(run.invariants.violations.keys() - reported):
-                faults = describe(run.faults) or "an earlier fault"
-                doubts.append(f"{name} after {faults}: violated, but not in every such run")
+                cause = describe(run.faults) or "an earlier fault"
+                doubts.append(f"{name} after {cause}: violated, but not in every such run")
 
         for faults, run in self.search.results.items():
             for name, error in run.invariants.errors.items():
