@@ -150,6 +150,11 @@ class CallFault:
         return " ".join(filter(None, parts))
 
     @property
+    def is_selective(self) -> bool:
+        """Whether it names an operation or the number of a call."""
+        return bool(self.operation or self.nth)
+
+    @property
     def hangs(self) -> bool:
         """Whether the client hears nothing until it gives up."""
         return "hang" in {self.action, self.value}

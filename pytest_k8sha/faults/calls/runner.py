@@ -196,7 +196,7 @@ class ProxiedTest:
         A refusal lasts until a probe could have failed.
         """
         caller = fault.dependency.caller
-        if fault.dependency not in self.background or fault.operation or fault.nth:
+        if fault.dependency not in self.background or fault.is_selective:
             return False
 
         self._wait(lambda: any(call.fault for call in self.proxy.calls(since)), PROBES)

@@ -78,9 +78,7 @@ class Run:
 
     @property
     def is_selective(self) -> bool:
-        """Whether its last fault names an operation or the number of a call."""
-        fault = self.faults[-1]
-        return bool(fault.operation or fault.nth)
+        return self.faults[-1].is_selective
 
     @property
     def drops_response(self) -> bool:

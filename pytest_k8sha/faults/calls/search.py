@@ -183,7 +183,7 @@ class Search:
         if self.budget <= 0:
             self.untried[faults] = _NO_BUDGET
             # A search without invariants has its answer once it has tried each dependency as a whole.
-            if self.has_invariants or not Run(faults, []).is_selective:
+            if self.has_invariants or not faults[-1].is_selective:
                 self.incomplete = _NO_BUDGET
             return True
 
