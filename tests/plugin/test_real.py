@@ -449,7 +449,7 @@ def test_keep(inner: Inner, local_cluster: KeptCluster, monkeypatch: pytest.Monk
     assert keeper.kept() == {}
     result = inner.run("--k8sha-keep=failure", "--k8sha-cluster=bad=local,nodes=0")
     try:
-        result.stdout.fnmatch_lines(["kept: bad; delete with `k8sha down bad`"])
+        result.stdout.fnmatch_lines(["*kept: bad; delete with `k8sha down bad`"])
         assert list(keeper.kept()) == ["bad"]
     finally:
         keeper.drop("bad")

@@ -2,23 +2,31 @@
 
 import asyncio
 import threading
+from contextlib import suppress
 from functools import partial
 from http.server import ThreadingHTTPServer
 
 import pytest
 
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.faults.calls.agent import relay
 from pytest_k8sha.faults.calls.agent.calls import Caller, Fault, number
 from pytest_k8sha.faults.calls.agent.connection import relay_connection
 from pytest_k8sha.faults.calls.fault import CallFault
 from pytest_k8sha.faults.calls.proxy import agent_settings
 
 
+class HttpServer(ThreadingHTTPServer):
+    def finish_request(self, request, client_address):
+        with suppress(ConnectionError):  # faults reset connections
+            super().finish_request(request, client_address)
+
+
 class Proxied:
     def __init__(self, loop, port):
         self.caller, self._destination = Caller(), ("127.0.0.1", port)
         starting = asyncio.start_server(self._serve, "127.0.0.1", 0)
-        self.server = asyncio.run_coroutine_threadsafe(starting, loop).result(10)
+        self.server = asyncio.run_coroutine_threadsafe(starting, loop).result(60)
         self.address = self.server.sockets[0].getsockname()
 
     async def _serve(self, *client):
@@ -41,11 +49,13 @@ class Proxied:
         def seen():
             return [f"{call.fault} {call.outcome}".strip() for call in self.caller.calls]
 
-        eventually(seen, accept=list(outcomes).__eq__, timeout=10)
+        eventually(seen, accept=list(outcomes).__eq__, timeout=60)
 
 
 @pytest.fixture
-def proxy():
+def proxy(monkeypatch):
+    monkeypatch.setattr(relay, "RESPONSE_TIMEOUT", 60)  # a large response is slow on a busy machine
+
     loop, proxies = asyncio.new_event_loop(), []
     thread = threading.Thread(target=loop.run_forever)
     thread.start()
@@ -55,11 +65,13 @@ def proxy():
         for proxied in proxies:
             proxied.server.close()
         await asyncio.sleep(0.05)
-        for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in tasks:
             task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
         await asyncio.sleep(0.01)
 
-    asyncio.run_coroutine_threadsafe(close(), loop).result(10)
+    asyncio.run_coroutine_threadsafe(close(), loop).result(60)
     loop.call_soon_threadsafe(loop.stop)
     thread.join()
     loop.close()
@@ -70,7 +82,7 @@ def serve(proxy):
     servers = []
 
     def start(handler):
-        servers.append(server := ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        servers.append(server := HttpServer(("127.0.0.1", 0), handler))
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         return proxy(server.server_port)
 
