@@ -44,7 +44,7 @@ class Placement:
         self._replicas: dict[str, Replica] = {}
         self._changed_nodes: set[str] = set()
         self._names = (f"k8sha-pod-{number}" for number in itertools.count())
-        self._nodes_synced = False
+        self._is_synced = False
         self._lowest_priority = min((replica.priority for replica in source.replicas), default=0)
 
     def original_pods(self, replicas: Iterable[Replica]) -> Iterator[Object]:
@@ -101,7 +101,7 @@ class Placement:
         stripped = list(map(stripped_objects.node, nodes))
         self._changed_nodes.update(map(name_of, stripped))
         self._store.put("nodes", stripped)
-        self._nodes_synced = False
+        self._is_synced = False
 
     def taint(self, names: Iterable[str], *taints: Object) -> None:
         """Gives the nodes these taints in addition to those that they have in the source."""
@@ -129,7 +129,7 @@ class Placement:
             self.moved.pop(replica, None)
 
         # As after a reset, the scheduler gets to see the deletions before the next pod.
-        self._nodes_synced = False
+        self._is_synced = False
 
     def evict(self, replica: Replica) -> ApiError | None:
         """Evicts the pod of a replica. Returns the error if the eviction API refuses."""
@@ -149,8 +149,8 @@ class Placement:
         """Creates a pod for each replica. Deletes the unschedulable ones again, and returns the scheduler's
         messages."""
         self.delete(manifests)
-        if not self._nodes_synced:
-            self._sync_nodes()
+        if not self._is_synced:
+            self._sync_scheduler()
 
         pods = {
             replica: self._register(replica, "", manifest)
@@ -168,7 +168,11 @@ class Placement:
         unschedulable = {
             replica: message for replica, (node, message) in decisions.items() if not node
         }
-        self.delete(unschedulable)
+        if unschedulable:
+            self.delete(unschedulable)
+            # The scheduler watches nodes and pods separately. If it saw the next change of a node first, it would try
+            # to bind a deleted pod, and then free its host ports although another pod has taken them.
+            self._sync_scheduler()
         return unschedulable
 
     def _unscheduled(self, pod: Pod) -> Object:
@@ -215,9 +219,12 @@ class Placement:
         del self._replicas[self.pods[replica].name]
         return self.pods.pop(replica)
 
-    def _sync_nodes(self) -> None:
-        """Waits until the scheduler has seen all changes to nodes. They arrive in order, so it is enough that it has
-        seen the newest label of a node without capacity: a pod that selects the label then fails for lack of room."""
+    def _sync_scheduler(self) -> None:
+        """Waits until the scheduler has seen all changes to nodes and pods.
+
+        The changes of each kind arrive in order, so it is enough that the scheduler has seen a new label of a node
+        without capacity, and a new pod that selects the label. That pod then fails for lack of room.
+        """
         labels = {_MARKER: next(self._names)}
         node = {"metadata": {"name": _MARKER, "labels": labels}, "spec": {"unschedulable": True}}
         self._store.put("nodes", [stripped_objects.node(node)])
@@ -243,4 +250,4 @@ class Placement:
             timeout=TIMEOUT,
             interval=0.005,
         )
-        self._nodes_synced = True
+        self._is_synced = True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import re
+import threading
 from contextlib import closing
 from dataclasses import replace
 from unittest.mock import Mock
@@ -11,6 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from pytest_k8sha.clusters.kube.etcd import Etcd
+from pytest_k8sha.clusters.providers.local.commands import SCHEDULER
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.safety.journal import Journal
@@ -20,6 +22,7 @@ from pytest_k8sha.whatif import findings, verdicts
 from pytest_k8sha.whatif.drains import Drain
 from pytest_k8sha.whatif.outcomes import Scenario
 from pytest_k8sha.whatif.placement import Placement
+from pytest_k8sha.whatif.replicas import Replica
 from pytest_k8sha.whatif.sweep import Sweep, rehearse
 
 READY = [{"type": "Ready", "status": "True"}]
@@ -292,6 +295,8 @@ NOT_COUNTED = {
 NOT_COUNTED["lastTransitionTime"] = SNAPSHOT.taken
 SNAPSHOT["poddisruptionbudgets.policy"][-1]["status"] = {"conditions": [NOT_COUNTED]}
 Case("equal", "aab").run([0, 1, 2])
+HOST_PORT = {"containerPort": 9000, "hostPort": 9000}
+Case("port", "a").run([0], containers=[{"name": "app", "image": "app:1", "ports": [HOST_PORT]}])
 
 
 @pytest.fixture(scope="module")
@@ -543,6 +548,37 @@ def test_a_drain_stores_no_event_and_waits_for_no_cache_or_single_write(sweep, m
         re.MULTILINE,
     )
     assert ({*stored}, awaited, Etcd.ask.call_count) == ({"pods"}, [], 0)
+
+
+@pytest.mark.parametrize("repetition", range(3))  # the scheduler takes the events in either order
+def test_a_host_port_stays_taken_if_the_scheduler_lags(sweep, monkeypatch, repetition):
+    """The scheduler receives the deletion of a Pending pod and the return of its node at the same time."""
+    (holder,) = sweep.source.by_node["port-0"]
+    thaw = threading.Timer(1, lambda: sweep._faults.thaw(SCHEDULER))
+
+    with sweep.trial() as (placement, admission):
+        manifest = admission.manifest(holder)
+        placement.taint(["port-0"], {"key": "lost", "effect": "NoSchedule"})
+        placement.delete([holder])
+
+        def delete(replicas):
+            if holder in placement.pods:
+                sweep._faults.freeze(SCHEDULER)
+                thaw.start()
+            Placement.delete(placement, replicas)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(placement, "delete", delete)
+            assert holder in placement.schedule({holder: manifest})
+    thaw.join(60)
+
+    # The scheduler would free the port only after a failed binding, so one attempt might come too early.
+    rival = Replica(manifest, "", holder.template)
+    with sweep.trial() as (placement, _):
+        refusals = [rival in placement.schedule({rival: manifest}) for _ in range(10)]
+        placement.discard([rival])
+
+    assert all(refusals)
 
 
 def test_the_copy_has_no_pod_templates(sweep):
