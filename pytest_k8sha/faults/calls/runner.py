@@ -29,6 +29,8 @@ PROBES = 16.0
 """The longest wait for a probe to run, in seconds."""
 RECONNECT_RUNS = 10
 """The number of runs within which the application must have replaced its closed connections."""
+RECONNECT_TIMEOUT = 16.0
+"""Seconds after which no further one of those runs starts."""
 
 
 @dataclass
@@ -87,7 +89,7 @@ class ProxiedTest:
 
     def _run_until_reconnected(self) -> Run:
         """Repeats the test until it passes. A client may fail once on each connection that a proxy has closed."""
-        deadline = clock.Deadline(PROBES)
+        deadline = clock.Deadline(RECONNECT_TIMEOUT)
         run = self._run_test(())
         for _ in range(RECONNECT_RUNS - 1):
             if not run.failed or deadline.passed:
@@ -100,7 +102,7 @@ class ProxiedTest:
         self.invariants.on_add = lambda: None
         self.proxy.stop()
 
-        deadline = clock.Deadline(PROBES)
+        deadline = clock.Deadline(RECONNECT_TIMEOUT)
         for _ in range(RECONNECT_RUNS):
             if self._call_test() is None or deadline.passed:
                 return

@@ -64,7 +64,9 @@ def operation_rows(findings: Findings) -> list[dict[str, str]]:
     table = []
     for operation in operations:
         runs = [run for run in search.results.values() if operation.is_first_target_of(run)]
+        failing = [run for run in runs if run.failed]
         violating = [run for run in runs if run.invariants.violations]
+
         is_only_call = per_dependency[operation.dependency] == operation.count == 1
         is_checked_write = search.has_invariants and operation.name and not operation.is_read
         if is_only_call and not is_checked_write and not violating:
@@ -73,7 +75,7 @@ def operation_rows(findings: Findings) -> list[dict[str, str]]:
         row = {
             "operation": str(operation),
             "calls": str(operation.count),
-            "test fails on": _actions([run for run in runs if run.failed]) if runs else "not tried",
+            "test fails on": _actions(failing) if runs else "not tried",
         }
         if search.has_invariants:
             row["invariant violated on"] = _actions(violating) if runs else "not tried"
