@@ -71,7 +71,8 @@ def pytest_options() -> list[str]:
             usage = f"{name} {value}".strip()
             # The site shows the backslash of an escaped bar between backticks.
             shown = f"<code>{usage.replace('|', '&#124;')}</code>" if "|" in usage else f"`{usage}`"
-            self.rows.append(f"| {shown} | {given['help']} |")
+            description = given["help"].replace("%%", "%")  # escaped for argparse
+            self.rows.append(f"| {shown} | {description} |")
 
         def addini(self, name: str, text: str, **given: Any) -> None:
             default = f" (default: `{given['default']}`)" if given.get("default") else ""

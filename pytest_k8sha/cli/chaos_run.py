@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     "--probe",
     "url",
     metavar="URL",
-    help="The service to probe during the experiments: http(s)://…, tcp://…, dns://….",
+    help="The service to probe during the experiments: http(s)://…, grpc(s)://…, tcp://… or dns://….",
 )
 @click.option(
     "--rate", type=float, default=20.0, show_default=True, help="Probe requests per second."

@@ -60,7 +60,7 @@ secrets_option = click.option(
     "api_groups",
     multiple=True,
     metavar="NAME[,NAME]",
-    help="An API group of custom resources that a manifest backup or a plan compares. Repeatable.",
+    help="A further API group to read, for copies, manifest backups, plans and AVL-RUN-002. Repeatable.",
 )
 @click.option(
     "--name",

@@ -179,7 +179,7 @@ class ClusterOrder(BaseModel):
     model_config = ConfigDict(extra="allow")
 
     provider: str = Field(
-        "local", description="local, context, twin, or a provider that a plugin adds"
+        "local", description="local, kind, context, twin, or a provider that a plugin adds"
     )
     argument: str | None = Field(
         None, description="the provider's argument, such as the context's name"

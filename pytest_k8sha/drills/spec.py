@@ -149,7 +149,7 @@ class _Client(_Part):
 class Probe(_Client):
     """Checks whether the service is up. Set one of url, api and ready."""
 
-    url: str = Field(default="", description="http(s)://…, tcp://… or dns://…")
+    url: str = Field(default="", description="http(s)://…, grpc(s)://…, tcp://… or dns://…")
     expect: str = Field(default="", description="text that the response from the url must contain")
     inside: bool = Field(
         default=False, description="a pod of the cluster sends the requests to the url"

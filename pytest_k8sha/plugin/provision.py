@@ -69,7 +69,7 @@ def fleet(session: Session) -> Fleet:
 
 def _create(session: Session, folder: RunFolder) -> Fleet:
     """Creates and sets up the clusters, and stores the outcome in the run's folder for the workers."""
-    with session.progress.during("creating the clusters of the run"):
+    with session.progress.during("preparing the clusters"):
         if session.checks:
             settled(session, patient=True)  # a check may look at every namespace
 

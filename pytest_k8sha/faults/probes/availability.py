@@ -382,10 +382,10 @@ def availability(
             probe.await_recovery(60)
         probe.judge(judge, "Service shop/web")
 
-    ``target`` is ``http(s)://…``, ``tcp://…``, ``dns://…``, or a `Target`. ``objective`` is, for example, ``downtime <=
-    5s, error_rate < 0.1%``. ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to
-    keep the samples in, one per line; without it they are discarded when the probe ends. ``journal`` records the
-    probe's process.
+    ``target`` is a `Target`, or a URL that one accepts. ``objective`` is, for example,
+    ``downtime <= 5s, error_rate < 0.1%``. ``settle`` is the timeout for the first success; 0 does not wait. ``samples``
+    is a file to keep the samples in, one per line; without it they are discarded when the probe ends. ``journal``
+    records the probe's process.
 
     Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
     timeout cannot resolve.
