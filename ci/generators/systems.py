@@ -16,8 +16,9 @@ HEAD = """\
 Made from `assumptions.yaml` by `ci/docs`.
 
 The checks read the objects of other systems as the systems' own sources describe them. *Supported* are the versions
-from the oldest to the newest one whose source was found to have each value below. A system that is not in this table is
-judged by its Kubernetes objects alone.
+from the oldest to the newest one whose source was found to have each value below. Only the versions under *ran* were
+run, and some of them are outside that range. A system that is not in this table is judged by its Kubernetes objects
+alone.
 
 | level | meaning |
 |---|---|
@@ -25,8 +26,16 @@ judged by its Kubernetes objects alone.
 | state | read-only checks judge its objects and their status on a cluster |
 | behaviour | trials with traffic, writes or faults passed against the real program, in the version under *ran* |
 
-Without the level *behaviour*, a system's trials, if it has any, were not run against the real program. A system without
-any level has no checks of its own; other checks take its objects into account.
+The section of each system names the trials that failed or did not run. Without the level *behaviour*, a system's
+trials, if it has any, are not known to pass against the real program. A system without any level has no checks of its
+own; other checks take its objects into account.
+
+**Most of these programs are not part of every CI run.** Their tests run in rotation, and many are skipped unless the
+program was built beforehand. A version under *ran* means that the tests passed with it at least once, possibly with an
+earlier version of pytest-k8sha.
+
+The programs were built from source or installed from packages; their published images were not run. They ran on one
+machine: on kind, or as processes next to a local control plane with simulated nodes.
 """
 
 
@@ -114,7 +123,8 @@ def page() -> str:
         lines += ["", f"## {system.system}", f"What is judged: [{page_name}]({system.page}).", ""]
         lines += ["| assumed | meaning | source |", "|---|---|---|"]
         lines += [_row(system, assumption) for assumption in system.assumed.values()]
-        lines += ["", "Not judged:", "", *(f"- {text}" for text in system.not_judged)]
+        lines += ["", "Not judged, and limits of the tests:", ""]
+        lines += [f"- {text}" for text in system.not_judged]
     return "\n".join(lines) + "\n"
 
 

@@ -5,7 +5,7 @@ groups: [argoproj.io]
 page: multi-cluster.md
 read: the generators, the template and the status of each ApplicationSet; the status of its Applications
 levels: [manifests, state, behaviour]
-ran: v3.4.3
+ran: v3.4.3, with simulated nodes
 assumed:
   cluster_parameters:
     is: [name, nameNormalized, server, project, metadata]
@@ -23,3 +23,4 @@ not_judged:
 - the parameters of generators other than list and clusters
 - Applications that no ApplicationSet generates
 - whether the application controller still runs; without it, each Application keeps its last status
+- Applications with a Helm source were not run

@@ -5,7 +5,7 @@ groups: [capsule.clastix.io, projectcapsule.dev]
 page: tenancy-models.md
 read: each Tenant, GlobalTenantResource and CapsuleConfiguration; the labels and owners of namespaces; the registration of its namespace webhook
 levels: [manifests, state, behaviour]
-ran: v0.14.0
+ran: v0.14.0, with simulated nodes
 assumed:
   tenant:
     is: capsule.clastix.io

@@ -5,7 +5,7 @@ groups: [chaos-mesh.org, pingcap.com]
 page: chaos-mesh.md
 read: experiments, Schedules and Workflows, and the status that the controller writes
 levels: [manifests, state, behaviour]
-ran: "a development build after 2.8.3"
+ran: a development build after 2.8.3; not every kind of fault
 assumed:
   percent:
     is: up
@@ -37,3 +37,4 @@ assumed:
     says: the addresses that a partition can block
 not_judged:
 - PhysicalMachineChaos, AWSChaos, AzureChaos and GCPChaos
+- network delay, loss, duplication and corruption, KernelChaos, BlockChaos and JVMChaos were not injected in any test

@@ -5,7 +5,7 @@ groups: [cnpg.io]
 page: databases.md
 read: pods by their labels, the servers by `psql` in them, and Cluster, Backup and ScheduledBackup
 levels: [state, behaviour]
-ran: "1.30.2"
+ran: 1.30.2, which fails AVL-DBS-009
 assumed:
   instance:
     is: "cnpg.io/podRole=instance"
@@ -54,3 +54,5 @@ assumed:
 not_judged:
 - the content of the object store, and the ObjectStore of the Barman Cloud plugin
 - a replica cluster, in which no server accepts writes
+- AVL-DBS-009 fails even with synchronous replication; no write is lost, but the operator does not replace a primary that reaches no replica
+- CloudNativePG's PostgreSQL images were not run

@@ -7,7 +7,7 @@ read: >-
   each Cluster, KubeadmControlPlane, MachineDeployment and MachineHealthCheck, in v1beta1 or v1beta2, and the Secret with
   a guest's kubeconfig
 levels: [manifests, state, behaviour]
-ran: v1.14.2
+ran: a modified build of v1.14.2, with simulated machines
 assumed:
   stacked_etcd:
     is: cannot be an even number when etcd is stacked
@@ -29,3 +29,5 @@ not_judged:
 - unknown fields, ClusterClasses, MachinePools, other control plane providers, and the objects of infrastructure providers
 - real machines; those of the tests are simulated by the in-memory backend of the development provider
 - whether a MachineHealthCheck selects the machines of the control plane
+- TEN-GST-001 and TEN-GST-002 did not run on clusters that Cluster API provisioned, but on local control planes for which it issued the kubeconfig
+- the released programs were not run; the build for the tests had other versions of some dependencies

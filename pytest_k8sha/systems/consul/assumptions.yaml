@@ -6,6 +6,7 @@ groups:
 page: service-meshes.md
 read: ServiceIntentions, ServiceResolvers, ServiceSplitters and ExportedServices; the condition Synced; mesh gateways
 levels: [manifests, state]
+ran: a 1.7.3 agent, only for the rules for resolvers and splitters
 assumed:
   policies:
     is: ServiceIntentions

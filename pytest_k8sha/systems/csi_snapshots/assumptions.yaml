@@ -21,3 +21,4 @@ assumed:
     says: name the claim and the class of a snapshot
 not_judged:
 - VolumeGroupSnapshots
+- the CSI drivers of real storage systems were not run; the optional test of RST-VOL-003 uses the snapshot controller and a test driver that stores snapshots in folders

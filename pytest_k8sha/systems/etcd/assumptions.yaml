@@ -5,7 +5,7 @@ groups: []
 page: control-plane.md
 read: the status, member list, alarms and keys of each member, and snapshots
 levels: [state, behaviour]
-ran: "3.6.16"
+ran: 3.4.16 and 3.6.16
 assumed:
   checksum:
     is: SHA-256

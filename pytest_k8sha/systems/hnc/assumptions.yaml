@@ -5,7 +5,7 @@ groups: [hnc.x-k8s.io]
 page: tenancy-models.md
 read: the HNCConfiguration; each HierarchyConfiguration, SubnamespaceAnchor and HierarchicalResourceQuota; the labels of namespaces
 levels: [manifests, state, behaviour]
-ran: v1.1.0
+ran: v1.1.0, with simulated nodes
 assumed:
   tree_label:
     is: .tree.hnc.x-k8s.io/depth

@@ -5,7 +5,7 @@ groups: [kamaji.clastix.io]
 page: tenancy-models.md
 read: each TenantControlPlane with its Deployment, each DataStore, and the Secret with a guest's kubeconfig
 levels: [manifests, state, behaviour]
-ran: 26.8.2-edge
+ran: 26.8.2-edge, without worker nodes
 assumed:
   ready:
     is: Ready

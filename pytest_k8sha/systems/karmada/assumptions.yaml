@@ -5,7 +5,7 @@ groups: [karmada.io]
 page: multi-cluster.md
 read: propagation, override and taint policies; the conditions of each Cluster and binding
 levels: [manifests, state, behaviour]
-ran: v1.18.2
+ran: v1.18.2, with simulated nodes
 assumed:
   failover_gate:
     is: Failover

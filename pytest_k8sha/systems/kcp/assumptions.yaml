@@ -26,3 +26,4 @@ assumed:
 not_judged:
 - unknown fields, APIExports, shards, and the objects inside child workspaces
 - a front proxy and several shards; the trials ran on one shard
+- TEN-ACC-011, TEN-HIJ-001, TEN-HIJ-002, TEN-SEC-002, TEN-STO-001, TEN-VIS-001 and TEN-VIS-002 are inconclusive, because a workspace lacks the kinds, bindings or paths that they need

@@ -5,7 +5,7 @@ groups: [kubefed.io]
 page: multi-cluster.md
 read: the template, placement, overrides and status of federated objects; each ReplicaSchedulingPreference and KubeFedCluster
 levels: [manifests, state, behaviour]
-ran: v0.10.0
+ran: v0.10.0, with simulated nodes
 assumed:
   reserved_paths:
     is: [/metadata/namespace, /metadata/name, /metadata/generateName, /kind]

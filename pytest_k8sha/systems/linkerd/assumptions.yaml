@@ -7,7 +7,7 @@ groups:
 page: service-meshes.md
 read: its policies, routes, profiles, Links and mirrored Services, and TrafficSplits
 levels: [manifests, state, behaviour]
-ran: edge-26.8.3
+ran: edge-26.8.3 on one node, without the failover trial
 assumed:
   policies:
     is:
@@ -54,3 +54,4 @@ not_judged:
 - certificates and their expiry, rate limits, EgressNetworks and external workloads
 - the Secret of a Link, and the endpoints of remote discovery and of federated Services
 - no test uses the real CRD of TrafficSplit
+- traffic between clusters was not run; the Link of the tests leads to the same cluster

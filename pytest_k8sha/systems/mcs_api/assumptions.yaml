@@ -5,6 +5,7 @@ groups: [multicluster.x-k8s.io]
 page: multi-cluster.md
 read: ServiceExports and ServiceImports of each cluster
 levels: [state]
+ran: Submariner v0.18.1, for the read-only checks
 assumed:
   valid:
     is: Valid

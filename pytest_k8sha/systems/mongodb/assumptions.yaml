@@ -66,3 +66,4 @@ not_judged:
 - mongos, the cluster-wide default write concern of a sharded cluster, and dumps of a sharded cluster
 - servers that allow only X.509, LDAP or Kerberos logins
 - in a restored dump, indexes, users, and the fractions of numbers in nested documents
+- operators, and the official and Bitnami images, were not run

@@ -5,7 +5,7 @@ groups: [open-cluster-management.io]
 page: multi-cluster.md
 read: each ManagedCluster, Placement, ManagedClusterSetBinding, ManifestWork and ManifestWorkReplicaSet
 levels: [manifests, state, behaviour]
-ran: v1.3.1
+ran: v1.3.1, with simulated nodes
 assumed:
   lost:
     is: [cluster.open-cluster-management.io/unreachable, cluster.open-cluster-management.io/unavailable]

@@ -68,3 +68,5 @@ not_judged:
 - the status of the objects of OpsTree's operator; its RedisCluster and `spec.sentinel` of a RedisReplication have not run
 - Redis Enterprise, KeyDB, Dragonfly, and servers that listen only on a Unix socket
 - append-only files as backups, and an archive with the RDB files of several shards
+- OpsTree's images were not run; the tests use their entry points and configuration files
+- with the defaults of OpsTree's operator, AVL-DBS-009 fails; the trials passed after the remedies were applied

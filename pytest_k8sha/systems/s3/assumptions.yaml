@@ -44,3 +44,4 @@ not_judged:
 - the locks of backups other than the newest, and legal holds
 - who has the permission `s3:BypassGovernanceRetention`
 - noncurrent versions of objects
+- Amazon S3 itself was not tested; the tests use MinIO and the simulator moto

@@ -5,7 +5,7 @@ groups: [submariner.io]
 page: service-meshes.md
 read: Gateways and their connections, Clusters, Endpoints, the Submariner and Broker resources; its ServiceExports and ServiceImports
 levels: [manifests, state, behaviour]
-ran: v0.18.1 with VXLAN tunnels; the trial only by hand
+ran: v0.18.1 with VXLAN tunnels; the trial has no automated test
 assumed:
   source_namespace:
     is: lighthouse.submariner.io/sourceNamespace
@@ -33,3 +33,4 @@ not_judged:
 - whether a standby gateway takes over
 - the route agents, and whether pods on other nodes than the gateway's reach the tunnel
 - the pods of Lighthouse and the rule that forwards `clusterset.local` to them, which only the trial uses
+- FLT-SUB-003 and FLT-SUB-004 ran against the real program only in set-ups that pass

@@ -68,3 +68,4 @@ assumed:
 not_judged:
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none
+- CSI snapshots were not run, and the plugin for AWS took its snapshots from a simulated EC2 API; only file system backups restored real data

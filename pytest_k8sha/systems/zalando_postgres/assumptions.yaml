@@ -33,3 +33,5 @@ assumed:
 not_judged:
 - the status of the object postgresql, and operators with labels of their own
 - backups with WAL-G, clones and standby clusters
+- the Spilo image was not run; the tests use its scripts with Debian's PostgreSQL and Patroni
+- with the operator's defaults, AVL-DBS-011 fails; the trials passed after the remedies were applied
