@@ -10,7 +10,12 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import clock, temporary
-from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, UsageError
+from pytest_k8sha.core.errors import (
+    EnvironmentFailure,
+    ProgramFailed,
+    ProgramUnavailable,
+    UsageError,
+)
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
@@ -160,9 +165,14 @@ def pack(
                 packed = period_pack.make(
                     summary, out, signer, mapping=mapping, with_pdf=not no_pdf, tsa=tsa
                 )
-    except ProgramUnavailable as error:
-        remedy = "install Chromium, set K8SHA_CHROMIUM to its path, or pass --no-pdf"
-        raise ProgramUnavailable(error.problem, value=error.value, remedy=remedy) from error
+    except (
+        ProgramUnavailable,
+        ProgramFailed,
+    ) as error:  # the browser is the only program that runs
+        remedy = "pass --no-pdf to leave out the PDF"
+        if error.remedy:
+            remedy = f"{error.remedy}; or {remedy}"
+        raise type(error)(error.problem, value=error.value, remedy=remedy) from error
 
     fingerprint = signer.public.fingerprint
     if as_json:

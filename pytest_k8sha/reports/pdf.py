@@ -70,13 +70,26 @@ def render(page: str, *, timeout: float = 180) -> bytes:
         argv = [str(Path(program).absolute()), *_FLAGS, *sandbox, *files]
         env = os.environ | {"TMPDIR": "."}
         completed = processes.run(
-            argv, timeout=timeout, env=env, cwd=folder, whole=True, die_with_parent=True
+            argv,
+            timeout=timeout,
+            env=env,
+            cwd=folder,
+            check=False,
+            whole=True,
+            die_with_parent=True,
         )
         document = target.read_bytes() if target.exists() else b""
 
+    reason = completed.stderr.strip()[-2000:] or "it gave no reason"
+    if completed.code != 0:
+        raise ProgramFailed(
+            f"{program} wrote no PDF, and exited with code {completed.code}: {reason}",
+            remedy="if the browser has no usable sandbox, as in many containers, set K8SHA_CHROMIUM to a "
+            "script that starts it with --no-sandbox",
+        )
     if not document.rstrip().endswith(b"%%EOF"):
         raise ProgramFailed(
-            f"{program} wrote no PDF: {completed.stderr.strip()[-500:] or 'it gave no reason'}",
+            f"{program} wrote no PDF: {reason}",
             remedy="a browser from a snap cannot read /tmp: set TMPDIR to a folder in your home",
         )
     return document

@@ -144,6 +144,18 @@ def test_bad_input_has_a_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "is writing this record" in k8sha(PACK, 2)
 
 
+def test_a_browser_that_fails_has_a_remedy_and_leaves_no_pack(monkeypatch):
+    """Chromium fails for an ordinary user who may not create user namespaces."""
+    write_drill(DRILL)
+    monkeypatch.setenv("K8SHA_CHROMIUM", "false")
+
+    output = k8sha(PACK.replace("--no-pdf", ""), 3)
+
+    assert "K8SHA_CHROMIUM" in output
+    assert "--no-pdf" in output
+    assert not list(Path().rglob("*.tar.gz"))
+
+
 @pytest.mark.parametrize("novelty", ["version", "kind"])
 def test_a_newer_record_is_verified_but_not_packed(
     novelty: str, monkeypatch: pytest.MonkeyPatch
