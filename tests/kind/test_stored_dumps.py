@@ -232,6 +232,8 @@ def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinioServer]:
     ):
         for key, value in server.env.items():
             patch.setenv(key, value)
+        # boto3 keeps the first credentials that it has read, such as those of Velero's tests.
+        patch.setattr("boto3.DEFAULT_SESSION", None)
         yield server
 
 

@@ -14,8 +14,8 @@ from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Change, Mutant
 from pytest_k8sha.rules.workloads.model import is_ready
-from pytest_k8sha.suites.restore import volumes
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
+from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
 from pytest_k8sha.systems.csi_snapshots import trial_restore as volume_snapshots
 from pytest_k8sha.systems.kind.engine import Engine
 from tests import detection
@@ -73,7 +73,7 @@ def test_a_snapshot_restores(kind_cluster: Cluster, space: str, matrix: Matrix) 
     matrix.put("RST-VOL-003", "snapshot-trials/good", verdict(found))
     assert verdict(found) == "passed", format_findings(found)
     for api, kind in (
-        (volumes.API, "VolumeSnapshot"),
+        (csi_snapshots.API, "VolumeSnapshot"),
         ("v1", "PersistentVolumeClaim"),
         ("v1", "Pod"),
     ):
@@ -101,7 +101,7 @@ def test_the_mutant_fails(
 
 def test_snapshots_of_a_real_controller_are_judged(kind_cluster: Cluster, space: str) -> None:
     """One that its controller made ready passes, and is one too few where two are wanted."""
-    snapshots = kind_cluster.resource(volumes.API, "VolumeSnapshot")
+    snapshots = kind_cluster.resource(csi_snapshots.API, "VolumeSnapshot")
     source = {"persistentVolumeClaimName": "photos-good"}
     snapshots.create({"metadata": {"name": "nightly"}, "spec": {"source": source}}, space)
     eventually(
@@ -111,5 +111,5 @@ def test_snapshots_of_a_real_controller_are_judged(kind_cluster: Cluster, space:
     )
     for keep, wanted in ((1, "passed"), (2, "failed")):
         judge, plan = Judge(), VolumePlan(namespace=space, claim="photos-good", keep=keep)
-        volumes.snapshots(judge, kind_cluster, [plan], server_time(kind_cluster))
+        csi_snapshots.snapshots(judge, kind_cluster, [plan], server_time(kind_cluster))
         assert verdict(judge.findings) == wanted, format_findings(judge.findings)

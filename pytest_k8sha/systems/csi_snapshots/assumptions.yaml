@@ -4,7 +4,8 @@ versions: [v6.0.0, v8.6.0]
 groups: [snapshot.storage.k8s.io]
 page: storage.md
 read: VolumeSnapshots, their contents and classes
-levels: [state]
+levels: [state, behaviour]
+ran: v8.7.1, with a test CSI driver
 assumed:
   default_class:
     is: snapshot.storage.kubernetes.io/is-default-class
