@@ -165,10 +165,8 @@ def pack(
                 packed = period_pack.make(
                     summary, out, signer, mapping=mapping, with_pdf=not no_pdf, tsa=tsa
                 )
-    except (
-        ProgramUnavailable,
-        ProgramFailed,
-    ) as error:  # the browser is the only program that runs
+    except (ProgramUnavailable, ProgramFailed) as error:
+        # The browser is the only program that runs.
         remedy = "pass --no-pdf to leave out the PDF"
         if error.remedy:
             remedy = f"{error.remedy}; or {remedy}"
