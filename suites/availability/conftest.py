@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 import pytest
@@ -24,9 +25,11 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="session")
-def _waited_for() -> dict[str, int]:
-    """The clusters whose newly created workloads have been waited for, and when."""
-    return {}
+def _read_inventory() -> Callable[[Cluster, list[str]], Inventory]:
+    """Reads the workloads of some namespaces. Waits for new ones, and for those that an earlier check disrupted."""
+    from pytest_k8sha.rules.workloads.inventory import current
+
+    return partial(current, waited={}, were_ready={})
 
 
 @pytest.fixture(scope="session")
@@ -53,15 +56,18 @@ def namespaces(request: pytest.FixtureRequest) -> list[str]:
 
 
 @pytest.fixture
-def inventory(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, int]) -> Inventory:
+def inventory(
+    cluster: Cluster,
+    namespaces: list[str],
+    _read_inventory: Callable[[Cluster, list[str]], Inventory],
+) -> Inventory:
     """The workloads of the cluster, once newly created ones have their pods.
 
     Covers all non-system namespaces, unless ``--k8sha-namespace`` selects others.
     """
     from pytest_k8sha.core.errors import NotEvaluated
-    from pytest_k8sha.rules.workloads.inventory import current
 
-    objects = current(cluster, namespaces, _waited_for)
+    objects = _read_inventory(cluster, namespaces)
     if not any(
         (
             objects.workloads,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,19 +11,21 @@ from pytest_k8sha.rules.check_index import bundled_test
 
 if TYPE_CHECKING:
     from pytest_k8sha import Cluster
+    from pytest_k8sha.rules.workloads.model import Inventory
     from pytest_k8sha.rules.workloads.restarts.registries import Registries
     from pytest_k8sha.suites.availability import restarts as checks
 
 
 @pytest.fixture
 def restarts(
-    cluster: Cluster, namespaces: list[str], _waited_for: dict[str, int]
+    cluster: Cluster,
+    namespaces: list[str],
+    _read_inventory: Callable[[Cluster, list[str]], Inventory],
 ) -> checks.Restarts:
     """Does not use the fixture ``inventory``, which skips a namespace that has only CronJobs."""
-    from pytest_k8sha.rules.workloads.inventory import current
     from pytest_k8sha.suites.availability import restarts as checks
 
-    return checks.Restarts(cluster, current(cluster, namespaces, _waited_for), namespaces)
+    return checks.Restarts(cluster, _read_inventory(cluster, namespaces), namespaces)
 
 
 @pytest.fixture

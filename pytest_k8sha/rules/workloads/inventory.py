@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, MutableMapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, cast
@@ -33,7 +34,7 @@ LATE_PODS = 10.0
 """Seconds during which a budget that counts no pods may still get some that no workload creates, such as an
 operator's."""
 SETTLE = 20.0
-"""The maximum number of seconds to wait for new workloads."""
+"""The maximum number of seconds to wait for new workloads, and for those that recover from a fault."""
 
 
 def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
@@ -222,43 +223,90 @@ def _target_of(autoscaler: Object) -> str:
 
 
 def settled(
-    cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Collection[str] = ()
+    cluster: Cluster,
+    namespaces: Collection[str] = (),
+    *,
+    ignore: Collection[str] = (),
+    were_ready: Collection[str] = (),
 ) -> Inventory:
     """Like `read`, but waits up to `SETTLE` seconds for the pods of newly created workloads, except those that
-    ``ignore`` names."""
+    ``ignore`` names. Also waits for the workloads, budgets and nodes in ``were_ready`` to be ready again."""
 
     def reread() -> Inventory:
         cluster.snapshot.forget()
         return read(cluster, namespaces)
 
+    def is_settled(latest: Inventory) -> bool:
+        if list(_unsettled(without(latest, ignore))):
+            return False
+
+        readiness = _readiness(latest) if were_ready else {}
+        return all(ready for name, ready in readiness.items() if name in were_ready)
+
     inventory = read(cluster, namespaces)
-    if not list(_unsettled(without(inventory, ignore))):
+    if is_settled(inventory):
         return inventory
 
     try:
         return eventually(
             reread,
-            what="new workloads have their pods",
+            what="new and recovering workloads have their pods",
             timeout=SETTLE,
             interval=0.1,
-            accept=lambda latest: not list(_unsettled(without(latest, ignore))),
+            accept=is_settled,
         )
     except WaitTimeout:
         return reread()  # the checks report what is still not ready
 
 
 def current(
-    cluster: Cluster, namespaces: Collection[str], waited: MutableMapping[str, int]
+    cluster: Cluster,
+    namespaces: Collection[str],
+    waited: MutableMapping[str, int],
+    were_ready: MutableMapping[str, set[str]] | None = None,
 ) -> Inventory:
-    """Reads the inventory, and waits for new workloads only if the cluster may have changed.
+    """Reads the inventory, and waits for workloads only if the cluster may have changed.
 
     It acts like `settled` on the first call and after each fault, and otherwise like `read`.
-    ``waited`` stores the turn of each cluster's snapshot.
+    By cluster, ``waited`` stores the turn of the snapshot, and ``were_ready`` what was ready then.
     """
-    reader = read if waited.get(cluster.name) == cluster.snapshot.turn else settled
-    inventory = reader(cluster, namespaces)
+    if waited.get(cluster.name) == cluster.snapshot.turn:
+        return read(cluster, namespaces)
+
+    if were_ready is None:
+        were_ready = {}
+
+    # The effects of a fault can outlast it. For example, nodes cannot renew their leases while etcd has no
+    # quorum, so the node controller may mark their pods as not ready when the quorum returns.
+    inventory = settled(cluster, namespaces, were_ready=were_ready.get(cluster.name, ()))
+
     waited[cluster.name] = cluster.snapshot.turn
+    were_ready[cluster.name] = {name for name, ready in _readiness(inventory).items() if ready}
     return inventory
+
+
+def _readiness(inventory: Inventory) -> dict[str, bool]:
+    """Whether each workload has all replicas ready, each budget counts all its pods as healthy, and each node is
+    ready. Omits the kinds that the user may not list."""
+    readiness = {}
+
+    with suppress(ApiError):
+        for workload in inventory.scalable:
+            ready_pods = sum(map(is_ready, inventory.pods_of(workload)))
+            readiness[str(workload)] = ready_pods >= workload.replicas
+
+    with suppress(ApiError):
+        for budget in inventory.budgets:
+            meta = budget["metadata"]
+            status = budget.get("status") or {}
+            name = f"PodDisruptionBudget {meta['namespace']}/{meta['name']}"
+            readiness[name] = status.get("currentHealthy", 0) >= status.get("expectedPods", 0)
+
+    with suppress(ApiError):
+        for node in inventory.nodes + inventory.resting:
+            readiness[f"Node {node['metadata']['name']}"] = is_ready(node)
+
+    return readiness
 
 
 def is_judged(namespace: str, chosen: Collection[str]) -> bool:

@@ -1,29 +1,89 @@
-"""When a check waits for the workloads that it looks at."""
+"""When a check waits for the workloads that it reads."""
 
-from __future__ import annotations
-
+from datetime import UTC, datetime
+from functools import partial
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.rules.workloads import inventory
+from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 
-def test_young_workloads_are_waited_for_again_after_a_fault(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """Once is enough for checks that only look; an earlier one that took something away has them wait anew."""
-    looks: list[str] = []
-    for name in ("read", "settled"):
-        monkeypatch.setattr(inventory, name, lambda *_, name=name: looks.append(name))
-    nobody: Any = None
-    cluster: Any = SimpleNamespace(name="east", snapshot=Snapshot(nobody))
-    waited: dict[str, int] = {}
-    for _ in range(2):
-        inventory.current(cluster, [], waited)
-    cluster.snapshot.forget()
-    for _ in range(2):
-        inventory.current(cluster, [], waited)
-    assert looks == ["settled", "read", "settled", "read"]
+def ready_status(is_ready):
+    return {"phase": "Running", "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+
+
+def state(*, pod=True, node=True, budget=True, created="2020-01-01T00:00:00Z"):
+    """A StatefulSet with one pod, its budget and its node. The arguments say which of them are ready."""
+    meta = {"name": "db", "namespace": "shop"}
+    owner = {"kind": "StatefulSet", "uid": "1", "controller": True}
+    stateful_set = {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": meta | {"uid": "1", "creationTimestamp": created},
+        "spec": {"replicas": 1},
+        "status": {"readyReplicas": int(pod)},
+    }
+    return Inventory(
+        workloads=[Workload(stateful_set)],
+        pods=[{"metadata": meta | {"ownerReferences": [owner]}, "status": ready_status(pod)}],
+        budgets=[{"metadata": meta, "status": {"expectedPods": 1, "currentHealthy": int(budget)}}],
+        nodes=[{"metadata": {"name": "node-1"}, "status": ready_status(node)}],
+    )
+
+
+@pytest.fixture
+def read(monkeypatch):
+    """Returns the state that a check gets, if the cluster goes through the given states."""
+    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None))
+    current = partial(inventory.current, cluster, [], waited={}, were_ready={})
+
+    def read(*states, after_fault=True):
+        remaining = iter(states)
+        monkeypatch.setattr(inventory, "read", lambda *_: next(remaining, states[-1]))
+        if after_fault:
+            cluster.snapshot.forget()
+        return current()
+
+    return read
+
+
+def test_new_workloads_are_waited_for_at_first_and_after_a_fault(read):
+    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    starting = state(pod=False, created=now)
+    ready = state(created=now)
+
+    assert read(starting, ready, after_fault=False) is ready
+    assert read(starting, ready, after_fault=False) is starting
+    assert read(starting, ready) is ready
+
+
+@pytest.mark.parametrize("disrupted", ["pod", "node", "budget"])
+def test_what_was_ready_before_a_fault_is_waited_for(read, disrupted):
+    ready = read(state())
+
+    assert read(state(**{disrupted: False}), ready) is ready
+
+
+def test_what_was_not_ready_before_a_fault_is_not_waited_for(read):
+    broken = read(state(pod=False))
+
+    assert read(broken, state()) is broken
+
+
+def test_what_was_deleted_is_not_waited_for(read):
+    read(state())
+    empty = Inventory()
+
+    assert read(empty, state()) is empty
+
+
+def test_what_does_not_recover_is_reported_and_waited_for_once(read, monkeypatch):
+    monkeypatch.setattr(inventory, "SETTLE", 0.2)
+    read(state())
+    broken = state(pod=False)
+
+    assert read(broken) is broken
+    assert read(broken, state()) is broken
