@@ -32,6 +32,7 @@ from pytest_k8sha.systems.postgres.database import PostgresDatabase
 from pytest_k8sha.systems.postgres.psql import Psql
 from pytest_k8sha.systems.postgres.transactions import Transactions
 from tests import detection
+from tests.integration.helpers.s3 import use_credentials
 from tests.kind import serving_rig
 from tests.kind.dump_trials import PROVABLE_AFTER, DumpTrials, codes, concurrently
 from tests.matrix import Matrix
@@ -230,10 +231,7 @@ def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinioServer]:
         minio_server(tmp_path_factory.mktemp("minio")) as server,
         pytest.MonkeyPatch.context() as patch,
     ):
-        for key, value in server.env.items():
-            patch.setenv(key, value)
-        # boto3 keeps the first credentials that it has read, such as those of Velero's tests.
-        patch.setattr("boto3.DEFAULT_SESSION", None)
+        use_credentials(patch, server.env)
         yield server
 
 
@@ -297,8 +295,7 @@ def test_an_empty_bucket_fails_and_a_refused_login_is_inconclusive(
     shop: Shop, minio: MinioServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert codes(restore_objects(shop, minio, {})) == {"dump-missing"}
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong-secret")
-    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)
+    use_credentials(monkeypatch, {"AWS_SECRET_ACCESS_KEY": "wrong-secret"})
     judge = restore_objects(shop, minio, {"postgres-1.dump.gz": shop.uploads["all"]})
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "SignatureDoesNotMatch" in text_of(judge)

@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from urllib.request import Request, urlopen
+
+import pytest
 
 from tests.minio_server import minio_server
 
 KEYS = {"aws_access_key_id": "test", "aws_secret_access_key": "test-secret"}
 REGION = "eu-central-1"
+
+
+def use_credentials(patch: pytest.MonkeyPatch, variables: Mapping[str, str] = KEYS) -> None:
+    """Sets the environment variables that boto3 and other clients log in with."""
+    for name, value in variables.items():
+        patch.setenv(name.upper(), value)
+
+    # boto3 keeps the first credentials that it has read, which may be those of another test.
+    patch.setattr("boto3.DEFAULT_SESSION", None)
 
 
 @contextmanager

@@ -166,8 +166,7 @@ def running(
     with pytest.MonkeyPatch.context() as patch, s3.service() as url, ExitStack() as stack:
         patch.setenv("PATH", f"{programs}{os.pathsep}{os.environ['PATH']}")
         url = url.replace("0.0.0.0", host)  # noqa: S104 - the service listens on every address
-        for name, value in s3.KEYS.items():
-            patch.setenv(name.upper(), value)
+        s3.use_credentials(patch)
         # Where Velero's plugin asks for snapshots of disks.
         patch.setenv("AWS_ENDPOINT_URL_EC2", url)
         if minio:

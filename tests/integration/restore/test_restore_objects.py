@@ -17,15 +17,14 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.systems.s3 import checks as object_store
 from pytest_k8sha.systems.s3.bucket import S3
 from tests import detection
-from tests.integration.helpers.s3 import KEYS, REGION, minio, service
+from tests.integration.helpers.s3 import KEYS, REGION, minio, service, use_credentials
 
 
 @pytest.fixture(scope="module", params=["moto", "minio"])
 def s3(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     server = service() if request.param == "moto" else minio(tmp_path_factory.mktemp("minio"))
     with pytest.MonkeyPatch.context() as patch, server as url:
-        for name, value in KEYS.items():
-            patch.setenv(name.upper(), value)
+        use_credentials(patch)
         yield url
 
 
@@ -93,9 +92,7 @@ def test_a_bucket_without_rights_is_not_judged(s3: str, monkeypatch: pytest.Monk
     """The service answers 403: that is neither an empty bucket nor a good one."""
     from moto.core import set_initial_no_auth_action_count
 
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "nobody")
-    # It keeps the credentials that it read first.
-    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)
+    use_credentials(monkeypatch, {"AWS_ACCESS_KEY_ID": "nobody"})
 
     @set_initial_no_auth_action_count(0)
     def refused() -> str:

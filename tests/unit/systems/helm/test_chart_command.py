@@ -116,7 +116,7 @@ def test_only_changed_charts_are_tested(run):
 
     done = run("--changed", "--json")
     assert (done.exit_code, run.request) == (0, None)
-    assert json.loads(done.output[done.output.index("{") :])["record"] is None
+    assert json.loads(done.stdout)["record"] is None
 
     write("shop/templates/new.yaml", "")
     run("--changed")

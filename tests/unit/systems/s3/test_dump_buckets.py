@@ -10,14 +10,13 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.systems.s3.bucket import _DEFAULT_SESSION_LOCK
 from pytest_k8sha.systems.s3.dump_buckets import S3Dumps
+from tests.integration.helpers.s3 import use_credentials
 
 
 @pytest.fixture(autouse=True)
 def _credentials(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
+    use_credentials(monkeypatch)
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
-    monkeypatch.setattr(boto3, "DEFAULT_SESSION", None)
 
 
 def bucket(endpoint: str = "http://127.0.0.1:9") -> S3Dumps:
