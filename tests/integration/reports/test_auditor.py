@@ -167,6 +167,18 @@ def test_a_time_stamp_outlives_the_authoritys_certificate(tsa: str) -> None:
     assert shell(instructions().replace("tsa-ca.pem", "other-ca.pem"), check=False).code
 
 
+def test_the_pack_of_a_period_gets_a_time_stamp(tsa: str) -> None:
+    first_line = json.loads(RECORD.read_text().splitlines()[0])
+    year = first_line["time"][:4]
+
+    k8sha(f"{PACK} --period {year} --tsa {tsa}")
+    shell("tar xzf evidence.tar.gz")
+
+    assert "Verification: OK" in shell(instructions()).stdout
+    k8sha(f"{VERIFY} --tsa-ca tsa-ca.pem")
+    k8sha(f"{VERIFY} --tsa-ca other-ca.pem", 1)
+
+
 @pytest.mark.parametrize("order", ["ascending", "descending"])
 def test_certificates_in_any_order(tsa: str, order: str) -> None:
     """Both orders of the authority's chain are accepted, and the pack has the response as it was sent."""
