@@ -51,10 +51,13 @@ def cluster(three_nodes, tmp_path_factory):
     three_nodes.load_image(IMAGE, build=folder)
     three_nodes.apply(DATA / "metrics_server.yaml")
     services = three_nodes.resource("apiregistration.k8s.io/v1", "APIService")
-    eventually(
-        lambda: condition(services.get("v1beta1.metrics.k8s.io"), "Available")["status"] == "True",
-        timeout=TIMEOUT,
-    )
+
+    def is_available():
+        # A new APIService has no conditions yet.
+        available = condition(services.get("v1beta1.metrics.k8s.io"), "Available")
+        return available.get("status") == "True"
+
+    eventually(is_available, timeout=TIMEOUT)
     three_nodes.resource("metrics.k8s.io/v1beta1", "PodMetrics").list()  # refreshes the discovery
     return three_nodes
 
