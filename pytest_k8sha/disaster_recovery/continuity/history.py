@@ -204,7 +204,13 @@ def outcome(drill: drill_record.DrillResult) -> str:
     """Returns a summary such as ``passed on 2026-03-10`` or ``inconclusive (aborted) on 2026-03-10``."""
     result = result_label(drill)
     day = drill.started.date()
-    details = "; ".join(remarks(drill))
+
+    notes = remarks(drill)
+    # After a failure in production, a bare "passed" would read as its correction.
+    if result == Verdict.PASSED and on_test_cluster(drill):
+        notes.append("test cluster")
+
+    details = "; ".join(notes)
     if not details:
         return f"{result} on {day}"
     if drill.verdict is Verdict.PASSED:

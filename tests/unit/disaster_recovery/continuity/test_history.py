@@ -62,7 +62,8 @@ def test_a_drill_is_planned_due_overdue_and_done() -> None:
     assert [statuses(f"2026-{day}")[0] for day in ("01-26", "01-27", "02-10", "02-11", "02-12", "02-20")] == [
         ("planned", None), ("due", None), ("due", None), ("overdue", None), ("done", "failed"), ("done", "passed"),
     ]  # fmt: skip
-    assert "failed on 2026-02-12, then passed on 2026-02-20" in k8sha("calendar").output
+    output = k8sha("calendar").output
+    assert "failed on 2026-02-12, then passed on 2026-02-20 (test cluster)" in output
 
 
 @pytest.mark.parametrize(
