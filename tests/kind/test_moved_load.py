@@ -12,7 +12,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube import quantity
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
-from pytest_k8sha.clusters.kube.objects import condition, is_ready, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import is_ready, labels_of, name_of
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.twin import reader
 from pytest_k8sha.core import clock, processes
@@ -50,15 +50,13 @@ def cluster(three_nodes, tmp_path_factory):
 
     three_nodes.load_image(IMAGE, build=folder)
     three_nodes.apply(DATA / "metrics_server.yaml")
-    services = three_nodes.resource("apiregistration.k8s.io/v1", "APIService")
 
-    def is_available():
-        # A new APIService has no conditions yet.
-        available = condition(services.get("v1beta1.metrics.k8s.io"), "Available")
-        return available.get("status") == "True"
+    # Discovery lists the group only some time after the APIService is available.
+    def serves_metrics():
+        three_nodes.client.discovery.forget()
+        return "metrics.k8s.io" in three_nodes.client.discovery.groups
 
-    eventually(is_available, timeout=TIMEOUT)
-    three_nodes.resource("metrics.k8s.io/v1beta1", "PodMetrics").list()  # refreshes the discovery
+    eventually(serves_metrics, timeout=TIMEOUT, interval=2)
     return three_nodes
 
 
