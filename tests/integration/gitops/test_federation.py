@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import known, take
@@ -53,6 +53,8 @@ MUTANTS = {
     for system in (argo_cd.SYSTEM, flux.SYSTEM)
     for mutant in mutants.load([system.fixtures / "mutants" / "trials"]).values()
 }
+SYNC_RETRIES = 310
+"""Seconds for which Argo CD retries a sync into a deleted namespace. It deletes the Application only afterwards."""
 
 
 @pytest.fixture(scope="class")
@@ -114,7 +116,7 @@ class Trials:
         eventually(
             lambda: not tool.hub.resource(*tool.kind).list(),
             what="the hub has no release",
-            timeout=TIMEOUT,
+            timeout=SYNC_RETRIES + TIMEOUT,
         )
 
     def test_a_member_that_needs_the_hub_is_detected(self, tool: Tool) -> None:
@@ -124,6 +126,11 @@ class Trials:
 
 class TestArgoCD(Trials):
     installation = ArgoCD
+
+    def applications(self, tool: ArgoCD) -> list[Object]:
+        """The Applications of `application_set`. Those of an earlier trial may still be terminating."""
+        applications = tool.hub.resource(*tool.kind).list()
+        return [each for each in applications if name_of(each).startswith("web-")]
 
     @contextmanager
     def application_set(self, tool: ArgoCD, generator: Object) -> Iterator[Object]:
@@ -135,22 +142,21 @@ class TestArgoCD(Trials):
         tool.hub.apply([manifest := obj(ARGO, "ApplicationSet", "web", tool.namespace, spec=spec)])
         try:
             eventually(
-                lambda: [
-                    value_at(each, "status.sync.status")
-                    for each in tool.hub.resource(*tool.kind).list()
-                ],
+                lambda: [value_at(each, "status.sync.status") for each in self.applications(tool)],
                 what="both Applications are synced",
                 accept=lambda states: states == ["Synced"] * len(MEMBERS),
+                timeout=TIMEOUT,
+            )
+            sets = tool.hub.resource(ARGO, "ApplicationSet")
+            eventually(
+                lambda: condition(sets.get("web", tool.namespace), "ResourcesUpToDate"),
+                what="the ApplicationSet has a status",
                 timeout=TIMEOUT,
             )
             yield manifest
         finally:
             take(tool.hub, [manifest])
-            eventually(
-                lambda: not tool.hub.resource(*tool.kind).list(),
-                what="no Application",
-                timeout=TIMEOUT,
-            )
+            eventually(lambda: not self.applications(tool), what="no Application", timeout=TIMEOUT)
 
     def test_the_state_is_that_of_the_applications(self, tool: ArgoCD) -> None:
         """The controller does not copy a change of an Application's status to the ApplicationSet."""
@@ -180,11 +186,7 @@ class TestArgoCD(Trials):
                 tool.hub.resource("v1", "Secret").patch(
                     name, {"metadata": {"labels": {"environment": "a"}}}, "argocd"
                 )
-            eventually(
-                lambda: not tool.hub.resource(*tool.kind).list(),
-                what="no Application",
-                timeout=TIMEOUT,
-            )
+            eventually(lambda: not self.applications(tool), what="no Application", timeout=TIMEOUT)
             assert (
                 not tool.fleet.clusters["east"]
                 .resource("v1", "ConfigMap")
