@@ -30,6 +30,8 @@ from tests.kind.mesh_rig import Stage, chaos
 FIXTURES = CHAOS_MESH_SYSTEM.fixtures
 
 NSEXEC = "libnsenter.so"
+"""Comes with Chaos Mesh's own nsexec. A script that calls nsenter does not forward the signal that ends a stressor."""
+
 HTTP_PROXY = ("tproxy", NSEXEC, "arp", "the kernel's TPROXY target")
 FUSE = ("toda", NSEXEC, "the kernel's FUSE")
 HTTP_REQUEST = {"target": "Request", "port": 8080, "method": "GET", "path": "/hostname"}
@@ -69,7 +71,10 @@ def increase(pattern: str, effect: str) -> float:
 
 def test_cpu_stress_raises_the_pods_usage(stage: Stage) -> None:
     effect = inject(
-        stage, "StressChaos", {"stressors": {"cpu": {"workers": 1, "load": 50}}}, ["stress-ng"]
+        stage,
+        "StressChaos",
+        {"stressors": {"cpu": {"workers": 1, "load": 50}}},
+        ["stress-ng", NSEXEC],
     )
     assert increase(r"([\d.]+) cores, ([\d.]+) before", effect) >= 0.09
 
@@ -79,7 +84,7 @@ def test_memory_stress_raises_the_pods_usage(stage: Stage) -> None:
         stage,
         "StressChaos",
         {"stressors": {"memory": {"workers": 1, "size": "200MB"}}},
-        ["memStress"],
+        ["memStress", NSEXEC],
     )
     assert 95 <= increase(r"([\d.]+) MiB, ([\d.]+) before", effect) <= 250
 
