@@ -131,19 +131,27 @@ class Discovery:
         """Returns a kind in one API version. Raises `KindNotServed` when the server does not offer
         it.
         """
-        try:
-            return self._index[api_version, kind]
-        except KeyError:
-            problem = f"the cluster does not offer {api_version} {kind}"
-            elsewhere = next((k.api_version for k in self.kinds if k.kind == kind), None)
-            if elsewhere:
-                raise KindNotServed(
-                    problem, value=kind, remedy=f"it is served as {elsewhere}"
-                ) from None
+        found = self._index.get((api_version, kind))
+        if found:
+            return found
 
-            near = [k.kind for k in self.kinds if k.api_version == api_version]
-            remedy = None if near else "install its CustomResourceDefinition"
-            raise KindNotServed(problem, value=kind, allowed=near or None, remedy=remedy) from None
+        problem = f"the cluster does not offer {api_version} {kind}"
+
+        if api_version in self.unavailable:
+            group, _, version = api_version.partition("/")
+            raise KindNotServed(
+                f"{problem}, because the API is unavailable: {self.unavailable[api_version]}",
+                value=kind,
+                remedy=f"see why with `kubectl describe apiservice {version}.{group}`",
+            )
+
+        elsewhere = next((k.api_version for k in self.kinds if k.kind == kind), None)
+        if elsewhere:
+            raise KindNotServed(problem, value=kind, remedy=f"it is served as {elsewhere}")
+
+        near = [k.kind for k in self.kinds if k.api_version == api_version]
+        remedy = None if near else "install its CustomResourceDefinition"
+        raise KindNotServed(problem, value=kind, allowed=near or None, remedy=remedy)
 
     def by_plural(self, group: str, plural: str) -> Kind | None:
         """Returns the preferred version of a resource, or None."""
