@@ -278,10 +278,13 @@ def current(
 
     # The effects of a fault can outlast it. For example, nodes cannot renew their leases while etcd has no
     # quorum, so the node controller may mark their pods as not ready when the quorum returns.
-    inventory = settled(cluster, namespaces, were_ready=were_ready.get(cluster.name, ()))
-
+    ready_before = were_ready.get(cluster.name, set())
+    inventory = settled(cluster, namespaces, were_ready=ready_before)
     waited[cluster.name] = cluster.snapshot.turn
-    were_ready[cluster.name] = {name for name, ready in _readiness(inventory).items() if ready}
+
+    # Keep what this read did not cover, because a later check may read other namespaces.
+    readiness = dict.fromkeys(ready_before, True) | _readiness(inventory)
+    were_ready[cluster.name] = {name for name, ready in readiness.items() if ready}
     return inventory
 
 

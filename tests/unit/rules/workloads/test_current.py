@@ -80,6 +80,13 @@ def test_what_was_deleted_is_not_waited_for(read):
     assert read(empty, state()) is empty
 
 
+def test_what_was_ready_is_remembered_while_a_check_reads_other_namespaces(read):
+    ready = read(state())
+    read(Inventory())
+
+    assert read(state(pod=False), ready) is ready
+
+
 def test_what_does_not_recover_is_reported_and_waited_for_once(read, monkeypatch):
     monkeypatch.setattr(inventory, "SETTLE", 0.2)
     read(state())
