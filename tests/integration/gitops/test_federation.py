@@ -53,8 +53,6 @@ MUTANTS = {
     for system in (argo_cd.SYSTEM, flux.SYSTEM)
     for mutant in mutants.load([system.fixtures / "mutants" / "trials"]).values()
 }
-SYNC_RETRIES = 310
-"""Seconds for which Argo CD retries a sync into a deleted namespace. It deletes the Application only afterwards."""
 
 
 @pytest.fixture(scope="class")
@@ -99,6 +97,8 @@ def assert_healthy(tool: Tool, checks: Any, objects: list[Object]) -> None:
 
 
 class Trials:
+    deletion_timeout = TIMEOUT
+
     def test_a_run_passes_and_leaves_nothing(self, tool: Tool) -> None:
         """The trials that need weights or service discovery are not evaluated."""
         passed = [
@@ -116,7 +116,7 @@ class Trials:
         eventually(
             lambda: not tool.hub.resource(*tool.kind).list(),
             what="the hub has no release",
-            timeout=SYNC_RETRIES + TIMEOUT,
+            timeout=self.deletion_timeout,
         )
 
     def test_a_member_that_needs_the_hub_is_detected(self, tool: Tool) -> None:
@@ -126,6 +126,8 @@ class Trials:
 
 class TestArgoCD(Trials):
     installation = ArgoCD
+    # Argo CD retries a sync into a deleted namespace for 310 s, and deletes the Application only afterwards.
+    deletion_timeout = 310 + TIMEOUT
 
     def applications(self, tool: ArgoCD) -> list[Object]:
         """The Applications of `application_set`. Those of an earlier trial may still be terminating."""
