@@ -21,7 +21,7 @@ class Category(StrEnum):
 
     EVALUATED = "passed or failed"
     INCONCLUSIVE = "inconclusive"
-    BLOCKED = "could not be checked"
+    BLOCKED = "lacked a permission or another prerequisite"
     NOT_APPLICABLE = "did not apply or had nothing to check"
     UNKNOWN = "for a reason that the record does not classify"
 
