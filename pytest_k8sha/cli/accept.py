@@ -35,7 +35,7 @@ LISTED = 200
     help="Accept all open problems, suggestions and inconclusive subjects, and nothing that appears later.",
 )
 @click.option(
-    "--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-02-01."
+    "--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-12-31."
 )
 @click.option("--reason", help="Why they are accepted.")
 @click.option("--owner", help="Who is responsible for them (default: the user of this machine).")
@@ -353,7 +353,7 @@ def _date(text: str | None) -> date:
     try:
         day = date.fromisoformat(_required("--until", text))
     except ValueError as error:
-        raise UsageError("--until takes a date", value=text, allowed=["2027-02-01"]) from error
+        raise UsageError("--until takes a date", value=text, allowed=["2027-12-31"]) from error
 
     today = clock.wall().date()
     if day < today:
