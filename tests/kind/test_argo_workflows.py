@@ -175,7 +175,12 @@ def test_the_controller_rejects_what_the_linter_reports(cluster, code) -> None:
     name = nonce("rejected")
     workflows.create({"metadata": {"name": name}, "spec": spec}, "response")
     try:
-        status = eventually(lambda: workflows.get(name, "response").get("status"), timeout=60)
+        # The controller may postpone a new workflow before it validates it.
+        status = eventually(
+            lambda: workflows.get(name, "response").get("status") or {},
+            accept=lambda latest: latest.get("phase", "Pending") != "Pending",
+            timeout=60,
+        )
     finally:
         workflows.delete(name, "response")
     assert (status["phase"], status["message"].partition(":")[0]) == ("Failed", "invalid spec")
