@@ -2,6 +2,8 @@
 
 The tests need `PROGRAMS` on PATH. The folder ``calico-node.files`` beside ``calico-node`` has two parts of the same
 release: the manifest ``calico-typha.yaml``, and ``filesystem``, the start scripts of the agent's image.
+
+Typha v3.32.1 needs Go 1.25. With Go 1.26, it panics in its JSON library.
 """
 
 from __future__ import annotations
