@@ -185,5 +185,12 @@ def test_a_member_that_needs_the_hub_is_detected(karmada: Karmada) -> None:
 
 def test_a_cluster_that_is_not_readmitted_is_detected(karmada: Karmada) -> None:
     """The last test, because east keeps its taint."""
+    # The previous test stopped the hub, so the members' status may be outdated. A new placement shows that the
+    # scheduler and the controllers work again.
+    placement = judged(
+        "FLT-FED-002", partial(CHECKS["FLT-FED-002"], engine_of(karmada.fleet, PLAN))
+    )
+    assert placement.conclude()[0] is Verdict.PASSED
     karmada.await_members()
+
     assert_detected(karmada.fleet, "karmada-taint-stays", {"propagation": {"within": "40s"}})
