@@ -5,7 +5,7 @@ groups: [toolkit.fluxcd.io]
 page: multi-cluster.md
 read: the dependencies, the target cluster and the status of each Kustomization and HelmRelease; the status of each GitRepository
 levels: [manifests, state, behaviour]
-ran: a modified build of v1.8.5, without helm-controller
+ran: modified builds of v1.8.5 and v1.9.5, without helm-controller
 assumed:
   remote_cluster:
     is: kubeConfig
@@ -22,5 +22,5 @@ assumed:
 not_judged:
 - sources other than GitRepository, and what a release deploys
 - the behaviour of helm-controller; only kustomize-controller and the GitRepository controller of source-controller were run
-- the released programs were not run; the build for the tests had other versions of two dependencies
+- the released programs were not run; the builds for the tests had other versions of up to two dependencies
 - real nodes; those of the tests are simulated

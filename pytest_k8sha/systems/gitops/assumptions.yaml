@@ -4,7 +4,7 @@ versions: []
 groups: [argoproj.io, toolkit.fluxcd.io]
 page: multi-cluster.md
 read: the labels and annotations by which they track objects, which are not drift; the options that decide what they prune, skip and recreate
-ran: Argo CD v3.4.3; a modified build of Flux v1.8.5, without helm-controller
+ran: Argo CD v3.4.3; modified builds of Flux v1.8.5 and v1.9.5, without helm-controller
 assumed:
   argo_cd:
     is: [app.kubernetes.io/instance, argocd.argoproj.io/instance, argocd.argoproj.io/tracking-id, argocd.argoproj.io/installation-id]
