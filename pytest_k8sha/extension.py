@@ -297,6 +297,8 @@ class AddOn:
     """The labels that distinguish the ReplicaSets of one of its workloads, as ``pod-template-hash`` does."""
     background_deletions: Sequence[tuple[str, str]] | Lazy = ()
     """The API group and name of each resource whose foreground deletion never completes."""
+    early_deletions: Sequence[tuple[str, str]] | Lazy = ()
+    """The API group and name of each resource that teardown deletes first: its finalizers need other objects."""
     enforcement_settings: Sequence[str] | Lazy = ()
     """The setting that makes one of its policies deny requests. Remedies quote it."""
     readiness_rules: Sequence[ReadinessRule] | Lazy = ()

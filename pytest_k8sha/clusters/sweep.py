@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import volume_cleanup
@@ -23,6 +22,7 @@ GONE_DEADLINE = 120.0
 BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint(
     "AddOn.background_deletions", tuple
 )
+EARLY_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("AddOn.early_deletions", tuple)
 
 _NAMESPACES = "/api/v1/namespaces"
 
@@ -32,8 +32,15 @@ def _is_kubernetes_own(group: str) -> bool:
     return "." not in group or group.endswith(".k8s.io")
 
 
+def _is_deleted_early(path: str) -> bool:
+    target = Target.of(path)
+    return (target.group, target.resource) in list(EARLY_DELETIONS)
+
+
 class Sweep:
-    """Deletes every object of one run from one cluster: first those outside the run's namespaces, then the namespaces.
+    """Deletes every object of one run from one cluster.
+
+    The order is: the kinds in `EARLY_DELETIONS`, the objects outside the run's namespaces, and the namespaces.
     Deleted objects are appended to ``removed``, and failures to ``remains``.
 
     With ``ending`` it does not wait for namespaces (at least 5 s) that held only built-in kinds, because no third-party
@@ -55,6 +62,7 @@ class Sweep:
         self._remains = remains
         self._dry_run = dry_run
         self._query = {"labelSelector": f"{LABEL_RUN}={cluster.run.id}"}
+        self._kept_namespaces: set[str] = set()
 
     def run(self, paths: Iterable[str]) -> None:
         """Deletes all objects with the run's label in the collections that contain the object ``paths``."""
@@ -64,10 +72,16 @@ class Sweep:
         if _NAMESPACES in collections:
             namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
 
+        early = [path for path in collections if _is_deleted_early(path)]
+        self._delete_early(early)
+
         deleting: list[str] = []
         for path in sorted(collections, key=lambda path: path == _NAMESPACES):
-            if Target.of(path).namespace in namespaces:
+            namespace = Target.of(path).namespace
+            if namespace in namespaces:
                 continue  # deleted with its namespace
+            if path in early or namespace in self._kept_namespaces:
+                continue
 
             try:
                 deleted = self._delete_in_collection(path)
@@ -84,34 +98,56 @@ class Sweep:
                 continue
 
             try:
-                eventually(
-                    partial(self._is_empty, path),
-                    what=f"{path} has no objects of the run left",
-                    timeout=GONE_DEADLINE,
-                )
+                self._wait_until_empty(path)
             except K8shaError as error:
                 self._remains.append(
                     f"{path} on {self._cluster.name}: {error}{self._why_stuck(path)}"
                 )
 
-    def _is_empty(self, path: str) -> bool:
-        return not self._items(path)
+    def _delete_early(self, paths: Iterable[str]) -> None:
+        """Deletes the objects whose finalizers need other objects, and waits until they are gone."""
+        for path in paths:
+            try:
+                if self._delete_in_collection(path):
+                    self._wait_until_empty(path)
+            except K8shaError as error:
+                problem = f"{path} on {self._cluster.name}: {error}"
+
+                # Without the Secrets in the namespace, a controller may never finish the deletion.
+                namespace = Target.of(path).namespace
+                if namespace:
+                    self._kept_namespaces.add(namespace)
+                    problem += (
+                        f"; namespace {namespace} is kept, because the deletion needs its objects"
+                    )
+                self._remains.append(problem)
+
+    def _wait_until_empty(self, path: str) -> None:
+        eventually(
+            lambda: not self._items(path),
+            what=f"{path} has no objects of the run left",
+            timeout=GONE_DEADLINE,
+        )
 
     def _items(self, path: str) -> list[dict[str, Any]]:
-        """Lists the objects with the run's label in a collection."""
+        """Lists the objects with the run's label in a collection, except the namespaces that are kept."""
+        items: list[dict[str, Any]] = []
         with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
-            return list(
-                self._cluster.client.request("GET", path, query=self._query).get("items") or []
-            )
-        return []
+            items = self._cluster.client.request("GET", path, query=self._query).get("items") or []
+
+        if path == _NAMESPACES:
+            return [item for item in items if item["metadata"]["name"] not in self._kept_namespaces]
+        return items
 
     def _delete_in_collection(self, path: str) -> bool:
         """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
         target = Target.of(path)
         items = self._items(path)
+
+        # A foreground deletion would remove the dependents that the finalizers of an early deletion need.
         policy = (
             "Background"
-            if (target.group, target.resource) in list(BACKGROUND_DELETIONS)
+            if (target.group, target.resource) in [*BACKGROUND_DELETIONS, *EARLY_DELETIONS]
             else "Foreground"
         )
         denied: dict[str, ApiError] = {}

@@ -74,7 +74,7 @@ class Host:
         record, output = home.work / "out" / "record.jsonl", done.stdout + done.stderr
         (home.work / "output").write_text(output)
         assert record.exists(), output
-        assert "left behind" not in output
+        assert "left behind" not in output, output
         assert "PRIVATE KEY" not in record.read_text() + output
         results = {result.name: result for result in load([record]).results}
         for name, result in sorted(results.items()):

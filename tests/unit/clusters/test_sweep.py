@@ -1,4 +1,4 @@
-"""The cleanup of namespaces whose deletion a webhook denies. `test_hnc.py` tests it with a real operator."""
+"""The order of the cleanup. `test_hnc.py` and `test_cluster_api.py` test it with real operators."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pytest_k8sha.clusters import volume_cleanup
+from pytest_k8sha.clusters import sweep, volume_cleanup
 from pytest_k8sha.clusters.sweep import Sweep
 from pytest_k8sha.core.errors import ApiError
 
@@ -32,3 +32,47 @@ def test_a_denial_does_not_stop_the_cleanup(
     )
     assert names == (set() if cascades else {"child"})
     assert ["is a subnamespace" in text for text in remains] == ([] if cascades else [True])
+
+
+NAMESPACE = "/api/v1/namespaces/guest"
+OTHER_NAMESPACE = "/api/v1/namespaces/other"
+CLUSTER = "/apis/cluster.x-k8s.io/v1beta2/namespaces/guest/clusters/guest"
+
+
+@pytest.fixture
+def clean_up(monkeypatch):
+    """Cleans up two namespaces and a Cluster. Returns the deleted paths in order, and the reported problems."""
+    monkeypatch.setattr(volume_cleanup, "release_all", Mock())
+    monkeypatch.setattr(sweep, "GONE_DEADLINE", 0.1)
+
+    def clean_up(stuck=None):
+        paths = [NAMESPACE, OTHER_NAMESPACE, CLUSTER]
+        deleted = []
+        problems = []
+
+        def request(method, path, **_):
+            if method == "DELETE" and path != stuck:
+                deleted.append(path)
+
+            existing = [each.rsplit("/", 1) for each in paths if each not in deleted]
+            names = [name for collection, name in existing if collection == path]
+            return {"items": [{"metadata": {"name": name, "uid": name}} for name in names]}
+
+        Sweep(Mock(client=Mock(request=request)), [], problems, dry_run=False).run(paths)
+        return deleted, problems
+
+    return clean_up
+
+
+def test_a_cluster_is_deleted_before_its_namespace(clean_up):
+    deleted, problems = clean_up()
+
+    assert deleted == [CLUSTER, NAMESPACE, OTHER_NAMESPACE]
+    assert problems == []
+
+
+def test_a_cluster_that_is_not_gone_is_reported_and_keeps_its_namespace(clean_up):
+    deleted, (problem,) = clean_up(stuck=CLUSTER)
+
+    assert deleted == [OTHER_NAMESPACE]
+    assert "namespaces/guest/clusters" in problem
