@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.errors import ApiError, KindNotServed
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety.guard import Guard, escape
@@ -139,10 +140,11 @@ class Discovery:
 
         if api_version in self.unavailable:
             group, _, version = api_version.partition("/")
+            describe = command("kubectl describe apiservice {}", f"{version}.{group}")
             raise KindNotServed(
                 f"{problem}, because the API is unavailable: {self.unavailable[api_version]}",
                 value=kind,
-                remedy=f"see why with `kubectl describe apiservice {version}.{group}`",
+                remedy=f"see why with `{describe}`",
             )
 
         elsewhere = next((k.api_version for k in self.kinds if k.kind == kind), None)
