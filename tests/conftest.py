@@ -29,6 +29,11 @@ pytest_plugins = ["pytester", "tests.idle_clusters"]
 # What was compiled is kept, whatever the environment says: else every worker and every child compiles all of it anew.
 sys.dont_write_bytecode = False
 
+# In a container, the user may have no name. pytest names its temporary folder after the user, and refuses a folder that
+# another user owns. A fixture would be too late, because xdist creates that folder first.
+if not os.environ.get("USER"):
+    os.environ["USER"] = f"tester-{os.getuid()}"
+
 
 def pytest_configure(config: pytest.Config) -> None:
     """Hypothesis takes a second to load, and a process that only hands out tests to others needs none of it."""
@@ -152,8 +157,6 @@ def no_surprises() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("K8SHA_CACHE", str(Settings.from_environment().cache))
-        # In a container, the user may have no name.
-        patch.setenv("USER", os.environ.get("USER") or "tester")
         patch.delenv("KUBECONFIG", raising=False)
         patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
         patch.setenv("PYTEST_ADDOPTS", " ".join(LIGHT))
