@@ -53,14 +53,21 @@ def ask(
     *,
     timeout: float,
     headers: Mapping[str, str] | None = None,
+    proxy: str = "",
 ) -> Reply:
     """Sends one request. ``timeout`` is in seconds and covers everything from the end of DNS resolution to the last
-    byte of the response.
+    byte of the response. ``proxy`` is the URL of a proxy; the environment is not read, since probes must connect
+    directly.
 
     Raises one of `FAILURES`, such as ``ConnectionRefusedError`` if nothing listens.
     """
-    parts = urlsplit(url)
     deadline = clock.Deadline(timeout)
+    if proxy:
+        from pytest_k8sha.core import http_proxy  # only a proxy needs urllib3
+
+        return Reply(*http_proxy.send(proxy, method, url, body, headers or {}, deadline))
+
+    parts = urlsplit(url)
     secure = parts.scheme == "https"
     host = parts.hostname or ""
     default_port = 443 if secure else 80

@@ -17,6 +17,7 @@ from rfc3161_client import (
     decode_timestamp_response,
 )
 
+from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import http_request, limits
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 
@@ -36,7 +37,9 @@ def request(url: str, content: bytes) -> bytes:
     query = TimestampRequestBuilder().data(content).hash_algorithm(HashAlgorithm.SHA256).build()
     headers = {"Content-Type": "application/timestamp-query"}
     try:
-        reply = http_request.ask("POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers)
+        reply = http_request.ask(
+            "POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
+        )
         if reply.status != 200:
             raise ValueError(f"HTTP {reply.status}")
 

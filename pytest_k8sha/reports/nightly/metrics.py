@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
+from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import clock, files, http_request
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
@@ -161,7 +162,9 @@ def push(url: str, text: str) -> None:
 
     target = url if "/metrics/job" in parts.path else f"{url.rstrip('/')}/metrics/job/k8sha"
     try:
-        reply = http_request.ask("PUT", target, text.encode(), timeout=30, headers=headers)
+        reply = http_request.ask(
+            "PUT", target, text.encode(), timeout=30, headers=headers, proxy=proxy_of(target)
+        )
     except http_request.FAILURES as error:
         raise EnvironmentFailure(
             f"the Pushgateway {parts.hostname} did not answer: {error}"

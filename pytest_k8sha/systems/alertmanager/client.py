@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
+from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
 
@@ -172,7 +173,9 @@ class Monitor:
         url = base.rstrip("/") + path
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
-            reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
+            reply = http_request.ask(
+                "GET", url, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
+            )
         except http_request.FAILURES as error:
             raise Inconclusive(f"{base} does not answer: {type(error).__name__} {error}") from error
 

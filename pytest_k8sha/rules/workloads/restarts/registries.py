@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
+from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import clock, commands, http_request
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.wait import parallel_map
@@ -140,13 +141,13 @@ class Registries:
         host = f"registry-1.{_HUB}" if image.registry == _HUB else image.registry
         url = f"{_scheme(host)}://{host}/v2/{image.repository}/manifests/{image.reference}"
         headers = {"Accept": _ACCEPT}
-        reply = http_request.ask("HEAD", url, timeout=TIMEOUT, headers=headers)
+        reply = _send("HEAD", url, headers)
         if reply.status == 401:
             headers |= self._authorize(image, reply.headers.get("www-authenticate", ""))
-            reply = http_request.ask("HEAD", url, timeout=TIMEOUT, headers=headers)
+            reply = _send("HEAD", url, headers)
         # Only the body distinguishes a missing image from a proxy or a hidden repository.
         if reply.status == 404:
-            reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
+            reply = _send("GET", url, headers)
         if reply.status == 404:
             codes = {error["code"] for error in json.loads(reply.body)["errors"]}
             # Without a login, NAME_UNKNOWN may also mean a private repository.
@@ -179,7 +180,7 @@ class Registries:
             {"service": fields.get("service", ""), "scope": f"repository:{image.repository}:pull"}
         )
         url = f"{_scheme(host)}://{host}{realm.path}?{'&'.join(filter(None, [realm.query, query]))}"
-        reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=basic)
+        reply = _send("GET", url, basic)
         self._require_success(image, reply)
         body = json.loads(reply.body)
         return {"Authorization": f"Bearer {body.get('token') or body['access_token']}"}
@@ -200,3 +201,7 @@ class Registries:
 
 def _scheme(host: str) -> str:
     return "http" if _LOOPBACK.fullmatch(host) else "https"
+
+
+def _send(method: str, url: str, headers: dict[str, str]) -> http_request.Reply:
+    return http_request.ask(method, url, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url))
