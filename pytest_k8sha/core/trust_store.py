@@ -14,11 +14,21 @@ REMEDY = "if the server or a proxy has a private certificate authority, set SSL_
 
 
 def client_context(cafile: str | None = None, cadata: str | None = None) -> ssl.SSLContext:
-    """Like `ssl.create_default_context`, with the fallback for an empty trust store."""
+    """Like `ssl.create_default_context`, with `accept_older_authorities` and the fallback for an empty trust store."""
     context = ssl.create_default_context(cafile=cafile, cadata=cadata)
+    accept_older_authorities(context)
     if not (cafile or cadata):
         fill_if_empty(context)
     return context
+
+
+def accept_older_authorities(context: ssl.SSLContext) -> None:
+    """Accepts a trusted authority that has no key identifiers or no key usage, as kubectl and Python 3.12 do.
+
+    Long-lived EKS clusters and MicroK8s have such authorities (github.com/kubernetes-client/python/issues/2394).
+    Signatures, validity periods and host names are still verified.
+    """
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
 
 def fill_if_empty(context: ssl.SSLContext) -> None:

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, Self, cast
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube.tls import closing
-from pytest_k8sha.core import clock, files
+from pytest_k8sha.core import clock, files, trust_store
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, TransportError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
@@ -137,7 +137,7 @@ class Etcd:
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        context = closing(ssl.create_default_context(cafile=str(self._access.ca)))
+        context = closing(trust_store.client_context(cafile=str(self._access.ca)))
         context.load_cert_chain(self._access.cert, self._access.key)
         return context
 

@@ -100,6 +100,7 @@ def _context(
     The last argument is only part of the cache key: it changes when a certificate file does.
     """
     context = closing(create_urllib3_context(cert_reqs=checks[0]))
+    trust_store.accept_older_authorities(context)
     if any(trusted):
         context.load_verify_locations(*trusted)
     else:

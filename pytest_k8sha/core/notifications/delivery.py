@@ -142,7 +142,7 @@ def _post(receiver: Receiver, notification: Notification, timeout: float) -> Non
     for handler in (
         urllib.request.ProxyHandler(),
         urllib.request.HTTPHandler(),
-        urllib.request.HTTPSHandler(),
+        urllib.request.HTTPSHandler(context=trust_store.client_context()),
     ):
         opener.add_handler(handler)
 
