@@ -385,6 +385,10 @@ class Client:
         """Sends one request that the guard has admitted, and returns the response whatever its status."""
         connection, credential = self._connection_and_credential()
         all_headers = self._request_headers(credential, headers or {})
+        # The API server compresses large responses. A service behind its proxy gets only the caller's headers.
+        is_api_read = method == "GET" and not stream and "proxy" not in path.split("/")
+        if is_api_read and connection.compression:
+            all_headers.setdefault("Accept-Encoding", "gzip")
 
         data = None
         if body is not None:

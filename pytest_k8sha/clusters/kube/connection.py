@@ -66,6 +66,7 @@ class Connection:
     proxy: str
     source: ContextCredentials | CredentialSource
     certificate: str = ""
+    compression: bool = True
 
     @classmethod
     def of(cls, client: ApiClient) -> Connection:
@@ -245,7 +246,8 @@ class Connector:
         host = str(self.cluster["server"]).split("?")[0].rstrip("/")
         verify = not self.cluster.get("insecure-skip-tls-verify")
         proxy = self.cluster.get("proxy-url") or ""
-        return Connection(host, verify, tls, proxy, source, credential.certificate)
+        compression = not self.cluster.get("disable-compression")
+        return Connection(host, verify, tls, proxy, source, credential.certificate, compression)
 
     def _authority(self) -> str | None:
         """Returns the path of the cluster's CA file, which it writes if the data is inline."""

@@ -13,11 +13,12 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.rules.workloads import owners
-from pytest_k8sha.rules.workloads.budget_arithmetic import selected_replicas
-from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, age, is_ready
+from pytest_k8sha.rules.workloads import owners, starting
+from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload, is_ready
 from pytest_k8sha.rules.workloads.namespaces import has_own_name, is_managed
 from pytest_k8sha.rules.workloads.objects import labels_of, value_at
+from pytest_k8sha.rules.workloads.starting import LATE_PODS as LATE_PODS
+from pytest_k8sha.rules.workloads.starting import YOUNG as YOUNG
 from pytest_k8sha.rules.workloads.workload import KINDS as KINDS
 
 if TYPE_CHECKING:
@@ -28,11 +29,6 @@ SYSTEM = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path
 """The cluster's own namespaces, whose workloads the distribution is responsible for. The namespaces of add-ons are
 checked (`pytest_k8sha.rules.workloads.namespaces` lists them)."""
 
-YOUNG = 120.0
-"""Seconds after its creation during which a workload may still be starting."""
-LATE_PODS = 10.0
-"""Seconds during which a budget that counts no pods may still get some that no workload creates, such as an
-operator's."""
 SETTLE = 20.0
 """The maximum number of seconds to wait for new workloads, and for those that recover from a fault."""
 
@@ -237,7 +233,7 @@ def settled(
         return read(cluster, namespaces)
 
     def is_settled(latest: Inventory) -> bool:
-        if list(_unsettled(without(latest, ignore))):
+        if list(starting.unsettled(without(latest, ignore))):
             return False
 
         readiness = _readiness(latest) if were_ready else {}
@@ -246,6 +242,11 @@ def settled(
     inventory = read(cluster, namespaces)
     if is_settled(inventory):
         return inventory
+
+    # A cluster that is in use must not be listed again and again. It has had no fault to recover from.
+    if cluster.only_read:
+        starting.await_settled(cluster.client, without(inventory, ignore), SETTLE)
+        return reread()
 
     try:
         return eventually(
@@ -322,45 +323,3 @@ def is_judged(namespace: str, chosen: Collection[str]) -> bool:
 
 def _usable(node: Object) -> bool:
     return is_ready(node) and not (node.get("spec") or {}).get("unschedulable")
-
-
-def _unsettled(inventory: Inventory) -> Iterable[str]:
-    """The new workloads whose pods are not all ready, and the new budgets that the disruption controller has
-    not counted."""
-    for workload in inventory.scalable:
-        status = workload.obj.get("status") or {}
-        if not _is_new(workload.obj):
-            continue
-        if workload.builtin:
-            # The status describes an earlier spec until the controller has seen this generation.
-            generation = workload.obj["metadata"].get("generation", 0)
-            observed = status.get("observedGeneration", 0) >= generation
-            ready = status.get("readyReplicas", 0) if observed else 0
-        else:
-            ready = sum(map(is_ready, inventory.pods_of(workload)))
-
-        if ready < inventory.wanted(workload):
-            yield str(workload)
-
-    for budget in filter(_is_new, inventory.budgets):
-        meta = budget["metadata"]
-        status = budget.get("status") or {}
-        matched = inventory.selected_by(budget)
-        # For pods that belong to no workload, only the controller's status gives the expected number.
-        counted = status.get("observedGeneration", 0) >= meta.get("generation", 1)
-        matches_none = (
-            counted
-            and not status.get("expectedPods")
-            and age(meta["creationTimestamp"]) > LATE_PODS
-        )
-        expected = sum(selected_replicas(inventory, budget, w) for w in matched)
-        expected = expected or status.get("desiredHealthy") or 0
-        if not expected and not matches_none:
-            expected = 1  # its first pod may still come
-        if status.get("currentHealthy", 0) < expected:
-            yield meta["name"]
-
-
-def _is_new(obj: Object) -> bool:
-    created = obj["metadata"].get("creationTimestamp")
-    return bool(created) and age(created) < YOUNG

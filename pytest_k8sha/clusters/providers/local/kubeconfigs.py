@@ -24,7 +24,11 @@ def write(path: Path, *, name: str, server: str, pki: Path, client: str) -> None
 
     The certificates are embedded, so the file can be copied; it is readable by this user only.
     """
-    cluster = {"server": server, "certificate-authority-data": _data(pki / "ca.crt")}
+    cluster = {
+        "server": server,
+        "certificate-authority-data": _data(pki / "ca.crt"),
+        "disable-compression": True,  # on loopback, it only costs CPU
+    }
     user = {
         "client-certificate-data": _data(pki / f"{client}.crt"),
         "client-key-data": _data(pki / f"{client}.key"),

@@ -37,7 +37,7 @@ def state(*, pod=True, node=True, budget=True, created="2020-01-01T00:00:00Z"):
 @pytest.fixture
 def read(monkeypatch):
     """Returns the state that a check gets, if the cluster goes through the given states."""
-    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None))
+    cluster = SimpleNamespace(name="east", snapshot=Snapshot(None), only_read=False)
     current = partial(inventory.current, cluster, [], waited={}, were_ready={})
 
     def read(*states, after_fault=True):
@@ -94,3 +94,27 @@ def test_what_does_not_recover_is_reported_and_waited_for_once(read, monkeypatch
 
     assert read(broken) is broken
     assert read(broken, state()) is broken
+
+
+@pytest.mark.usefixtures("leaps")
+@pytest.mark.parametrize("becomes_ready", [True, False])
+def test_a_read_only_run_polls_only_the_new_workload(monkeypatch, becomes_ready):
+    """The whole cluster is read before and after the wait, however long that takes."""
+    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    first = state(pod=False, created=now)
+    last = state(pod=becomes_ready, created=now)
+    full_reads = [first, last]
+    monkeypatch.setattr(inventory, "read", lambda *_: full_reads.pop(0))
+    polls = []
+
+    def list_objects(namespace, *, fields):
+        polls.append((namespace, fields))
+        latest = first if len(polls) < 3 else last
+        return [latest.workloads[0].obj]
+
+    client = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=list_objects))
+    cluster = SimpleNamespace(snapshot=Snapshot(None), client=client, only_read=True)
+
+    assert inventory.settled(cluster) is last
+    assert set(polls) == {("shop", "metadata.name=db")}
+    assert (len(polls) == 3) is becomes_ready

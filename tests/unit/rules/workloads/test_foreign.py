@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.workloads import budgets, references, spread, unmanaged_pods
-from pytest_k8sha.rules.workloads.inventory import _unsettled
+from pytest_k8sha.rules.workloads.starting import unsettled
 from tests.unit.workload_sample import budget, inventory, pods, strangers, verdicts, workload
 
 
@@ -71,7 +71,7 @@ def test_a_young_budget_of_other_pods_is_waited_for(status: dict[str, int], wait
     one = {**budget(), "status": status}
     one["metadata"]["creationTimestamp"] = clock.wall().isoformat()
     assert (
-        bool(list(_unsettled(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0")))))
+        bool(list(unsettled(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0")))))
         is waits
     )
 
@@ -86,4 +86,4 @@ def test_a_budget_that_matches_no_pod_is_waited_for_briefly(seconds: int, waits:
     nothing["metadata"]["creationTimestamp"] = (
         clock.wall() - timedelta(seconds=seconds)
     ).isoformat()
-    assert bool(list(_unsettled(inventory(budgets=[nothing])))) is waits
+    assert bool(list(unsettled(inventory(budgets=[nothing])))) is waits

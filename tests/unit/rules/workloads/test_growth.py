@@ -15,14 +15,14 @@ from pytest_k8sha.rules.workloads import (
     conflicts,
     containers,
     images,
-    inventory,
     references,
     spread,
+    starting,
 )
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 RULES: dict[str, Callable[[Inventory], Iterable[Any]]] = {
-    "new workloads": inventory._unsettled,
+    "new workloads": starting.unsettled,
     "budgets cover": budgets.coverage,
     "budgets can be kept": budgets.satisfiable,
     "rollouts": budgets.rollout,
@@ -107,7 +107,7 @@ def calls(rule: Callable[[Inventory], Iterable[Any]], count: int) -> int:
     """Function calls, which are the same on a busy machine."""
     subject, profile = cluster(count), cProfile.Profile()
     results = profile.runcall(lambda: list(rule(subject)))
-    assert results or rule is inventory._unsettled
+    assert results or rule is starting.unsettled
     return pstats.Stats(profile).total_calls
 
 
