@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -30,6 +31,9 @@ def run(
 
     Raises `ProgramUnavailable` with ``need``, the purpose of the binary, or `ProgramFailed` with its error output.
     """
+    # The preferences in a kuberc change what kubectl does. With `interactive`, a delete succeeds and deletes nothing.
+    env = {**(os.environ if env is None else env), "KUBERC": "off"}
+
     for command in commands:
         path = shutil.which(str(command[0]))
         if path:

@@ -315,7 +315,10 @@ def _run(candidates: Sequence[Sequence[str]]) -> Completed:
     env.setdefault("GOGC", "400")
     try:
         done = processes.run(
-            argv, timeout=TIMEOUT, env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1"}, check=False
+            argv,
+            timeout=TIMEOUT,
+            env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1", "KUBERC": "off"},
+            check=False,
         )
     except (ProgramFailed, ProgramUnavailable):
         raise NoResultError(

@@ -107,6 +107,21 @@ def test_a_kubectl_plugin(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("kubectl")
+def test_kubectl_deletes_whatever_the_kuberc_says(lab, tmp_path, monkeypatch):
+    (tmp_path / "kuberc").write_text(
+        "apiVersion: kubectl.config.k8s.io/v1beta1\n"
+        "kind: Preference\n"
+        "defaults: [{command: delete, options: [{name: interactive, default: 'true'}]}]\n"
+    )
+    monkeypatch.setenv("KUBERC", str(tmp_path / "kuberc"))
+    lab.cluster.kubectl("create configmap obsolete", namespace="default")
+
+    lab.cluster.kubectl("delete configmap obsolete", namespace="default")
+
+    assert lab.cluster.resource("v1", "ConfigMap").find("obsolete", "default") is None
+
+
+@pytest.mark.usefixtures("kubectl")
 def test_kubectl_with_objects_of_another_namespace(lab: Lab) -> None:
     """An object keeps the namespace that it names, and one without gets the given namespace."""
     manifest = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a%s}"
