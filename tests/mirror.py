@@ -19,6 +19,8 @@ class Files(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.files: dict[str, bytes] = {}
+        self.errors: dict[str, list[int]] = {}
+        """The statuses of the next responses, by path."""
         self.cuts = 0
         self.ranges = True
         self.asked: list[tuple[str, str]] = []
@@ -34,6 +36,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         wanted = self.headers.get("Range", "")
         self.server.asked.append((self.path, wanted))
+        if self.server.errors.get(self.path):
+            self.send_error(self.server.errors[self.path].pop(0))
+            return
         body = self.server.files.get(self.path)
         if body is None:
             self.send_error(404)

@@ -170,6 +170,8 @@ def _programs(settings: Settings) -> Iterator[Item]:
                 )
             else:
                 remedy = "install Go or a conda-forge client, or set K8SHA_BIN_DIR to a folder that has it"
+                if finder.ways.disabled_by:
+                    remedy = f"run `k8sha doctor --prepare` without {finder.ways.disabled_by}"
                 yield Item(
                     "programs",
                     name,

@@ -19,7 +19,8 @@ ENVIRONMENT = {
     "K8SHA_STATE": "the folder for runs, journals and kept clusters (default: the user's state directory)",
     "K8SHA_CHROMIUM": "the Chromium or Chrome that prints PDFs (default: the first on PATH)",
     "K8SHA_KEY_PASSPHRASE": "the passphrase of an encrypted key that signs evidence",
-    "K8SHA_MIRROR": "base URL to download programs from, for sites without internet access; none: no download is tried",
+    "K8SHA_MIRROR": "base URL to download programs from, for sites without internet access; "
+    "packages: only conda-forge and Go modules are used; none: no download is tried",
     "K8SHA_NODE_IMAGE": "the node image of kind clusters that name none (default: kind's own)",
     "K8SHA_NOTIFY": "the receivers of notifications, separated by spaces: URLs, env:NAME, file:PATH",
     "K8SHA_PROBE_IMAGE": "the image of the probes that run as pods, on every cluster (default: the provider's)",

@@ -37,6 +37,7 @@ _TIMEOUT = 15.0
 _FIRST_ANSWER = 10.0
 _RETRY_FOR = 60.0
 _RETRY_AFTER = 0.5
+_BUSY = {http.HTTPStatus.REQUEST_TIMEOUT, http.HTTPStatus.TOO_MANY_REQUESTS}
 _BLOCK = 1 << 20
 _SHA256 = re.compile(r"\b[0-9a-f]{64}\b")
 _DESCRIPTIONS = "https://api.github.com/repos"
@@ -64,11 +65,17 @@ them."""
 class Unreachable(EnvironmentFailure):
     """The file does not exist or the server does not respond, so the next source is tried."""
 
+    @property
+    def is_file_missing(self) -> bool:
+        """Whether the server responded, but not with the file."""
+        return isinstance(self.__cause__, urllib.error.HTTPError)
+
 
 class _Cut(EnvironmentFailure):
-    """The connection broke; the download can be resumed."""
+    """The connection broke, or the server is busy; the download can be resumed."""
 
     retryable = True
+    retry_after: float | None = None
 
 
 @dataclass(frozen=True)
@@ -122,6 +129,16 @@ def release_of(name: str, version: str) -> Release | None:
     return None
 
 
+def newest_patch(version: str, mirror: str | None) -> str:
+    """Returns the newest release of Kubernetes with the minor version of ``version``. Raises like `_text`."""
+    minor = version.rpartition(".")[0]
+    url = Release(f"https://dl.k8s.io/release/stable-{minor}.txt", "").at(mirror).url
+    match = re.fullmatch(rf"v({re.escape(minor)}\.[0-9]+)", _text(url).strip())
+    if not match:
+        raise Unreachable(f"{url} does not name a release of Kubernetes {minor}")
+    return match[1]
+
+
 def fetch(release: Release, target: Path, progress: Progress) -> None:
     """Downloads the binary to ``target`` and makes it executable. It resumes an interrupted download, so calls for one
     target must not overlap.
@@ -163,7 +180,7 @@ def _checksum(release: Release) -> str:
     try:
         text = _text(release.sums)
     except Unreachable as error:
-        if release.sha256 and isinstance(error.__cause__, urllib.error.HTTPError):
+        if release.sha256 and error.is_file_missing:
             return release.sha256
         raise
 
@@ -187,6 +204,17 @@ def _checksum(release: Release) -> str:
 
 
 def _text(url: str, size: int = _BLOCK) -> str:
+    """Reads a small file, and tries again while the server is busy. Raises `Unreachable` and `WaitTimeout`."""
+    return wait.eventually(
+        partial(_read_in_time, url, size),
+        what=f"the download of {url}",
+        timeout=_RETRY_FOR,
+        interval=_RETRY_AFTER,
+        accept=lambda _: True,
+    )
+
+
+def _read_in_time(url: str, size: int) -> str:
     """Reads a URL with a short deadline. This first request to a host tests connectivity: if DNS fails or packets are
     dropped, the system's own timeouts are too long."""
     answer = wait.at_once({url: lambda: _read(url, size)}, _FIRST_ANSWER).get(url)
@@ -204,6 +232,7 @@ def _read(url: str, size: int) -> str:
     except (OSError, http.client.HTTPException) as error:
         if isinstance(error, urllib.error.HTTPError):
             error.close()  # it is an answer too, with a connection
+            _raise_if_temporary(url, error)
         raise Unreachable(f"{url} cannot be read ({error})", remedy=_remedy_for(error)) from error
     return raw.decode("utf-8", "replace")
 
@@ -237,10 +266,11 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
         error.close()
         if error.code == http.HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
             return True  # all of it is there; the checksum will tell
-        if error.code >= http.HTTPStatus.INTERNAL_SERVER_ERROR:
-            raise _Cut(f"{url} returned HTTP {error.code}") from error
+        _raise_if_temporary(url, error)
         raise Unreachable(f"{url} returned HTTP {error.code}") from error
     except urllib.error.URLError as error:
+        if isinstance(error.reason, (ConnectionResetError, TimeoutError)):
+            raise _Cut(f"the download of {url} was interrupted ({error.reason})") from error
         raise Unreachable(
             f"{url} cannot be reached ({error.reason})", remedy=_remedy_for(error)
         ) from error
@@ -250,6 +280,18 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
     if expected is not None and received < expected:
         raise _Cut(f"the download of {url} was interrupted after {received} of {expected} bytes")
     return True
+
+
+def _raise_if_temporary(url: str, error: urllib.error.HTTPError) -> None:
+    """Raises `_Cut` for a status after which the same request may succeed."""
+    if error.code not in _BUSY and error.code < http.HTTPStatus.INTERNAL_SERVER_ERROR:
+        return
+
+    temporary = _Cut(f"{url} returned HTTP {error.code}")
+    seconds = error.headers.get("Retry-After", "")
+    if seconds.isdecimal():
+        temporary.retry_after = float(seconds)
+    raise temporary from error
 
 
 def _open(url: str, headers: dict[str, str] | None = None) -> http.client.HTTPResponse:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local import build, conda, download
 from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
+from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
 from pytest_k8sha.core import files, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
@@ -24,7 +25,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.settings import Settings
 
 NO_DOWNLOAD = "none"
-"""The value of ``K8SHA_MIRROR`` that disables downloads."""
+"""The value of ``K8SHA_MIRROR`` that disables downloads, also those of conda and Go."""
+ONLY_PACKAGES = "packages"
+"""The value of ``K8SHA_MIRROR`` that leaves only conda-forge and Go modules."""
 _NUMBER = re.compile(r"v?(\d+\.\d+\.\d+)")
 
 
@@ -95,11 +98,22 @@ class ProgramSources:
     _compiling: threading.Lock = field(default_factory=threading.Lock)
     builds: bool = True
 
+    @property
+    def disabled_by(self) -> str:
+        """The setting that disables all sources; empty if there is none."""
+        if self.settings.mirror == NO_DOWNLOAD:
+            return f"K8SHA_MIRROR={NO_DOWNLOAD}"
+        return ""
+
     def of(self, family: Family, notes: list[str]) -> list[ProgramSource]:
         """Returns the sources available on this machine, in order. Adds to ``notes`` why any other is unavailable."""
+        if self.disabled_by:
+            notes.append(f"{self.disabled_by} disables downloads")
+            return []
+
         sources = []
-        if self.settings.mirror == NO_DOWNLOAD:
-            notes.append(f"K8SHA_MIRROR={NO_DOWNLOAD} disables downloads")
+        if self.settings.mirror == ONLY_PACKAGES:
+            notes.append(f"K8SHA_MIRROR={ONLY_PACKAGES} disables the official downloads")
         elif None in [download.release_of(name, family.version) for name in family.programs]:
             notes.append("no official download for this platform")
         else:
@@ -146,12 +160,30 @@ class ProgramSources:
 
         problem = f"{family} ({', '.join(family.programs)}) was not found: {'; '.join(notes)}"
         remedy = "set K8SHA_BIN_DIR to a folder that contains it, set K8SHA_MIRROR to a mirror, or install Go"
+        if self.disabled_by:
+            remedy = f"set K8SHA_BIN_DIR to a folder that contains it, or run once without {self.disabled_by}"
         raise ProgramUnavailable(problem, remedy=remedy)
 
     def folder(self, family: Family) -> Path:
         return self.settings.cache / "bin" / f"{family.name}-{family.version}"
 
     def _download(self, family: Family) -> Family:
+        try:
+            return self._download_version(family)
+        except download.Unreachable as error:
+            if family.exact or family.name != KUBERNETES.name or not error.is_file_missing:
+                raise
+
+            # A vendor's patch version, such as AKS's 1.30.100, may have no upstream release.
+            try:
+                newest = download.newest_patch(family.version, self.settings.mirror)
+            except download.Unreachable as other:
+                raise download.Unreachable(f"{error.problem}; {other.problem}") from other
+
+        self.progress(f"{family} cannot be downloaded; the newest patch release is {newest}")
+        return self._download_version(family.pinned(newest))
+
+    def _download_version(self, family: Family) -> Family:
         from filelock import FileLock
 
         folder = self.folder(family)

@@ -68,6 +68,25 @@ def test_a_cut_download_is_resumed(server: Files, tmp_path: Path) -> None:
     assert any("resumed" in text for text in said)
 
 
+@pytest.mark.parametrize("status", [408, 429, 502])
+@pytest.mark.parametrize("path", ["/tool", "/tool.sha256"])
+def test_a_busy_server_is_asked_again(server, tmp_path, path, status):
+    server.errors[path] = [status, status]
+
+    fetch(publish(server, "tool", BODY), tmp_path / "tool", print)
+
+    assert (tmp_path / "tool").read_bytes() == BODY
+
+
+def test_a_server_that_refuses_is_asked_once(server, tmp_path):
+    server.errors["/tool.sha256"] = [403]
+
+    with pytest.raises(Unreachable):
+        fetch(publish(server, "tool", BODY), tmp_path / "tool", print)
+
+    assert len(server.asked) == 1
+
+
 def test_a_server_without_ranges(server: Files, tmp_path: Path) -> None:
     """Where the server cannot resume, the download starts again and is right all the same."""
     server.cuts, server.ranges = 1, False

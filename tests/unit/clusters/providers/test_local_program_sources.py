@@ -49,11 +49,11 @@ echo {place}
 
 @pytest.fixture
 def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Settings:
-    """A machine with nothing on it, where nothing is downloaded and there is no Go."""
+    """A machine with nothing on it, without the official downloads and without Go."""
     (tmp_path / "path").mkdir()
     monkeypatch.setenv("PATH", str(tmp_path / "path"))
     monkeypatch.setattr(build, "go", lambda: None)
-    return Settings(cache=tmp_path / "cache", state=tmp_path / "state", mirror="none")
+    return Settings(cache=tmp_path / "cache", state=tmp_path / "state", mirror="packages")
 
 
 def program(folder: Path, name: str, version: str) -> None:
@@ -217,7 +217,17 @@ def test_the_plan(settings: Settings, tmp_path: Path, monkeypatch: pytest.Monkey
         "conda-forge",
         "go build",
     ]
-    assert notes == ["K8SHA_MIRROR=none disables downloads"]
+    assert notes == ["K8SHA_MIRROR=packages disables the official downloads"]
+
+
+def test_the_mirror_none_starts_neither_conda_nor_go(settings, tmp_path, monkeypatch):
+    monkeypatch.setattr(build, "go", lambda: pytest.fail("a build was considered"))
+    client(tmp_path, "micromamba", f"#!/bin/sh\necho > {tmp_path}/started\n")
+
+    with pytest.raises(ProgramUnavailable, match="K8SHA_MIRROR=none"):
+        Finder(dataclasses.replace(settings, mirror="none"), "1.36.3").ensure(KUBERNETES)
+
+    assert not (tmp_path / "started").exists()
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,8 @@ def mirror(tmp_path, monkeypatch):
                     download.release_of(name, version).url.removeprefix("https://"),
                     program(version),
                 )
+        server.files["/dl.k8s.io/release/stable-1.32.txt"] = b"v1.32.5\n"
+        server.files["/dl.k8s.io/release/stable-1.31.txt"] = b"<html>Sign in</html>"
         yield
 
 
@@ -45,6 +47,8 @@ def mirror(tmp_path, monkeypatch):
     ("source", "expected"),
     [
         pytest.param("v1.32.5-eks-1", "1.32.5", id="downloaded"),
+        pytest.param("v1.32.100-akslts", "1.32.5", id="patch version of a vendor"),
+        pytest.param("v1.31.100-akslts", "1.34.3", id="newest patch version is unknown"),
         pytest.param("v1.34.9+k3s1", "1.34.3", id="minor version is installed"),
         pytest.param("v1.33.1", "1.34.3", id="not published"),
         pytest.param("v1.20.1", "1.34.3", id="too old"),
