@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import select
 import sys
 import threading
 from collections.abc import Iterator, Sequence
@@ -11,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.cli import console
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, descriptors
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -206,7 +205,7 @@ def listening(hand: ManualAbort) -> Iterator[None]:
 
     def listen() -> None:
         while not stopped.is_set():
-            ready, _, _ = select.select([file], [], [], 0.2)
+            ready = descriptors.readable([file], 0.2)
             if ready and KEY in os.read(file, 64).decode(errors="replace").lower():
                 hand.pressed.set()
 

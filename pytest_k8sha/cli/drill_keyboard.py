@@ -5,11 +5,11 @@ from __future__ import annotations
 import codecs
 import os
 import re
-import select
 import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.drills.checkpoint import parse_finding
 from pytest_k8sha.faults.probes.polling import Poller
@@ -106,7 +106,7 @@ class Keyboard(Poller):
     def look(self) -> float:
         """Handles the keys typed since the last call, and returns the seconds until the next call."""
         with suppress(OSError):  # the terminal may be gone
-            ready, _, _ = select.select([sys.stdin], [], [], 0)
+            ready = descriptors.readable([sys.stdin], 0)
             typed = os.read(sys.stdin.fileno(), 4096) if ready else b""
             keys = _ESCAPE_SEQUENCE.sub("", self._decoder.decode(typed))
             for key in keys:

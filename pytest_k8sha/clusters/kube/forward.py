@@ -21,8 +21,8 @@ DATA, ERRORS = 0, 1
 class Forward:
     """One port-forward connection with ``lanes`` streams. Use it as a context manager, from one thread at a time.
 
-    Raises `ApiError` and `TransportError` if it cannot be opened. After that, errors of the WebSocket library
-    propagate: a caller that reads or writes must treat any exception as the end of the connection.
+    Raises `ApiError` and `TransportError` if it cannot be opened. After that, a ``WebSocketException`` or an
+    `OSError` means that the connection has ended.
     """
 
     def __init__(

@@ -25,7 +25,7 @@ class HttpProxy(PortForward):
         super().__init__(lambda: connector(0)())
         self._connector = connector
 
-    def _greet(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:
+    def _read_destination(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:
         caller.settimeout(CONNECT_TIMEOUT)
         received = b""
         while b"\r\n\r\n" not in received:

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import contextlib
-import select
 import socket
 import threading
 from collections.abc import Callable
 from typing import Any, Self
 
 from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, descriptors
 from pytest_k8sha.core.errors import K8shaError
 
 HOST = "127.0.0.1"
 CONNECT_TIMEOUT = 15.0
 """Seconds that a connection waits for a pod to accept it, while a pod is being replaced or is not listening yet."""
-_AGAIN = 0.1
+_RETRY_INTERVAL = 0.1
 _CHUNK = 65536
 _LINGER = 2.0
 """Seconds that a response may stall after the client has finished sending."""
@@ -64,34 +63,36 @@ class PortForward:
                 target=self._serve, args=(caller,), name=f"k8sha-forward-{self.port}", daemon=True
             ).start()
 
-    def _greet(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:  # noqa: ARG002 - a proxy reads it
+    def _read_destination(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:  # noqa: ARG002 - a proxy reads it
         """Returns the destination of a new connection, and the bytes already read from it."""
         return self._connect, b""
 
     def _serve(self, caller: socket.socket) -> None:
         """Forwards one connection, and tries another pod if the first refuses it."""
         try:
-            connect, received = self._greet(caller)
+            connect, received = self._read_destination(caller)
             deadline, sent = clock.Deadline(self._timeout), bytearray(received)
             while not self._closed.is_set():
                 try:
                     with connect() as forward:
-                        if self._carry(caller, forward, sent):
+                        if self._relay(caller, forward, sent):
                             return
                 except K8shaError:
                     pass  # no pod at this moment
 
                 if deadline.passed:
                     return
-                clock.pause(_AGAIN)
+                clock.pause(_RETRY_INTERVAL)
         except OSError:
             return  # the client has disconnected
         finally:
             self._open.discard(caller)
             caller.close()
 
-    def _carry(self, caller: socket.socket, forward: Forward, sent: bytearray) -> bool:
+    def _relay(self, caller: socket.socket, forward: Forward, sent: bytearray) -> bool:
         """Relays the data. Returns False if the pod refused the connection and it is safe to retry."""
+        from websocket import WebSocketException  # loaded by now, and slow to import
+
         answered = False
         ended = None
         sockets: list[Any] = [forward, caller]
@@ -112,7 +113,7 @@ class PortForward:
                 if not forward.is_open:
                     return True
 
-                ready = select.select(sockets, [], [], _LINGER if ended else None)[0]
+                ready = descriptors.readable(sockets, _LINGER if ended else None)
                 if caller in ready:
                     data = caller.recv(_CHUNK)
                     if data:
@@ -124,5 +125,5 @@ class PortForward:
                         sockets.remove(caller)
                 elif not ready:
                     return True
-        except Exception:  # noqa: BLE001 - whatever the WebSocket library raises, it is the end
-            return True
+        except (WebSocketException, OSError):
+            return True  # the pod or the client has closed the connection

@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import select
 import socket
 import threading
 from collections import deque
@@ -23,7 +22,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
 from pytest_k8sha.clusters.kube.http_response import read
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, descriptors
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.faults.probes.apicalls import client_of
 from pytest_k8sha.faults.probes.keepalive import Line
@@ -91,7 +90,7 @@ class AgentTunnel:
                     self._loop.call_soon_threadsafe(lines[lane].data_received, data)
 
                 # Sleep until the pod sends data, or a `_Lane` has queued some and wakes this thread.
-                if not arrived and self._wake_reader in select.select(readers, [], [])[0]:
+                if not arrived and self._wake_reader in descriptors.readable(readers):
                     self._wake_reader.recv(4096)
         except Exception as error:  # noqa: BLE001 - any error of the WebSocket library ends the tunnel
             return str(error)

@@ -14,7 +14,6 @@ import math
 import os
 import queue
 import secrets
-import select
 import selectors
 import shutil
 import sys
@@ -25,7 +24,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock, descriptors, processes
 from pytest_k8sha.faults.probes.keepalive import Held
 from pytest_k8sha.faults.probes.protocols import Names, Port, Result, Web, failure
 from pytest_k8sha.faults.probes.sample import Outcome
@@ -96,7 +95,7 @@ class _PreciseSelector(selectors.DefaultSelector):
 
     def select(self, timeout: float | None = None) -> Any:
         if timeout is not None and timeout > 0:
-            select.select([self.fileno()], [], [], timeout)
+            descriptors.readable([self.fileno()], timeout)
             timeout = 0
         return super().select(timeout)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pty
-import select
 import signal
 import subprocess  # noqa: TID251 - the product's helper gives no program a terminal of its own
 import sys
@@ -17,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from pytest_k8sha.core import processes
+from pytest_k8sha.core import descriptors, processes
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.continuity import drill_record
@@ -62,7 +61,7 @@ def test_live_view_takes_an_answer(home: Home, service: str) -> None:
 
     def shows(*texts: str) -> bool:
         with suppress(OSError):
-            while select.select([screen], [], [], 0)[0]:
+            while descriptors.readable([screen], 0):
                 output.extend(os.read(screen, 65536))
         return all(text.encode() in output for text in texts)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import select
 import socket
 import ssl
 import threading
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.providers.local import certs
+from pytest_k8sha.core import descriptors
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -253,7 +253,7 @@ class _Tunnel(BaseHTTPRequestHandler):
         ) as other:
             ways = {self.connection: other, other: self.connection}
             with suppress(OSError):
-                while readable := select.select(list(ways), [], [], 10)[0]:
+                while readable := descriptors.readable(list(ways), 10):
                     for source in readable:
                         data = source.recv(65536)
                         if not data:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import os
 import re
-import select
 import signal
 import socket
 from collections.abc import Iterator
@@ -19,7 +18,7 @@ import yaml
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
-from pytest_k8sha.core import processes
+from pytest_k8sha.core import descriptors, processes
 from pytest_k8sha.rules.tenancy.admission_rules import API
 from tests.boundary.sitecustomize import is_inside
 
@@ -165,7 +164,7 @@ def running(program: Path, cluster: Cluster, folder: Path) -> Iterator[list[Obje
                 if connection.raddr
             }
             assert all(map(is_inside, peers)), peers
-            assert not select.select([trap], [], [], 0)[0], (
+            assert not descriptors.readable([trap], 0), (
                 f"{program.name} tried to reach another host"
             )
         finally:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import select
 import socket
 from pathlib import Path
 
+from pytest_k8sha.core import descriptors
 from tests.integration.helpers.browser import (
     PHONE,
     Visitor,
@@ -24,7 +24,7 @@ def test_a_bad_page_is_noticed(visit: Visitor, tmp_path: Path) -> None:
             f'<h1>a</h1><img src="{url}"><p style="width:900px">b</p><script>missing()</script>'
         )
         page = visit(path, size=PHONE)
-        assert select.select([server], [], [], 0)[0] == []
+        assert descriptors.readable([server], 0) == []
     assert sideways_overflow(page) > 500
     assert (on_first_screen(page, "h1"), on_first_screen(page, "p")) == (True, False)
     assert "image-alt" in {

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import select
 import socket
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, load
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
@@ -89,7 +89,7 @@ def test_printing_loads_nothing_and_runs_no_script() -> None:
             f'src="{url}"><script>document.write("<p>x".repeat(500))</script>'
         )
         assert pdf.page_count(pdf.render(page)) == 1
-        assert select.select([server], [], [], 0)[0] == []
+        assert descriptors.readable([server], 0) == []
 
 
 def test_the_continuity_plan_is_one_pdf(tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import select
 import socket
 import socketserver
 import tempfile
@@ -21,6 +20,7 @@ from pytest_k8sha.clusters.kube.objects import condition
 from pytest_k8sha.clusters.providers.local import nodes
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import control_plane, provider, reader
+from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.wait import eventually
@@ -53,7 +53,7 @@ class Listeners:
 
     def drain(self):
         """Returns and resets the routes that were called, including connections that were still queued."""
-        wait(lambda: not select.select(self._servers, [], [], 0)[0])
+        wait(lambda: not descriptors.readable(self._servers, 0))
         called, self.called = self.called, set()
         return called
 

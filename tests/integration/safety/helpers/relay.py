@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import select
 import socket
 import socketserver
 import threading
@@ -12,6 +11,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from pytest_k8sha.core import descriptors
 from tests.beside import served
 
 
@@ -33,7 +33,7 @@ def relay(cluster, folder, *, after, stall=False):
                 socket.create_connection((upstream.hostname, upstream.port)) as server,
             ):
                 while passed[0] < after and not over.is_set():
-                    for source in select.select([self.request, server], [], [], 0.1)[0]:
+                    for source in descriptors.readable([self.request, server], 0.1):
                         if not (data := source.recv(4096)):
                             return
                         passed[0] += len(data) if source is server else 0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gc
-import select
 import socket
 import ssl
 import struct
@@ -23,6 +22,7 @@ from pytest_k8sha.clusters.kube.etcd import Etcd, EtcdAccess
 from pytest_k8sha.clusters.kube.kubeconfig import Context
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.safety.guard import Guard
@@ -52,7 +52,7 @@ def resetting(monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
     def late(self: socket.socket, address: Any) -> None:
         connect(self, address)
         connected.set()
-        select.select([self], [], [], 10)
+        descriptors.readable([self], 10)
 
     monkeypatch.setattr(socket.socket, "connect", late)
     thread = threading.Thread(target=serve, daemon=True)

@@ -1,7 +1,6 @@
 """The proxy between HTTP/2 peers that do not use gRPC: Node's client and server, and curl."""
 
 import json
-import select
 import shutil
 import socket
 import subprocess  # noqa: TID251 - the test talks to its peers while they run
@@ -9,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from pytest_k8sha.core import descriptors
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.calls.agent import headers, http2
 from pytest_k8sha.faults.calls.agent.streams import Streams
@@ -27,9 +27,7 @@ class Peers:
     def ask(self, command, **options):
         self._process.stdin.write(json.dumps({"command": command, **options}) + "\n")
         self._process.stdin.flush()
-        assert select.select([self._process.stdout], [], [], 30)[0], (
-            f"node does not answer {command}"
-        )
+        assert descriptors.readable([self._process.stdout], 30), f"node does not answer {command}"
         return json.loads(self._process.stdout.readline())
 
     def listen(self, **options):
