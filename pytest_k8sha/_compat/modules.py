@@ -411,6 +411,7 @@ MODULES = {
     "suites.restore.volume_snapshots": "systems.csi_snapshots.trial_restore",
     "suites.system_checks": "rules.system_checks",
     "suites.tenancy.routes": "systems.gateway_api.route_host_checks",
+    "suites.availability.backup_schedules": "disaster_recovery.backup.schedules",
     "tenancy.acting": "rules.tenancy.impersonation",
     "tenancy.alike": "rules.tenancy.rbac_equivalence",
     "tenancy.attempts": "suites.tenancy.forbidden_requests",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, value_at
+from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, value_at
 
 Object = dict[str, Any]
 
@@ -19,6 +19,8 @@ START_TIMES = ("startTime", "startTimestamp", "startedAt")
 END_TIMES = ("completionTime", "completionTimestamp", "finishedAt", "stoppedAt")
 PARTS = ("parents", "ancestors", "listeners")
 """The lists of a status whose items have conditions of their own, as in the Gateway API."""
+SCHEDULE_LABELS = ("/schedule-name", "/scheduled-backup")
+"""The endings of the labels with which a run names its schedule, if that is not its owner."""
 
 _METADATA = (
     "name", "generateName", "namespace", "uid", "generation", "creationTimestamp", "deletionTimestamp", "finalizers",
@@ -47,6 +49,8 @@ def summarize(obj: Object, api_version: str, kind: str) -> Object:
 
     annotations = annotations_of(obj).items()
     metadata["annotations"] = {key: value for key, value in annotations if value in _SWITCHES}
+    labels = labels_of(obj).items()
+    metadata["labels"] = {key: value for key, value in labels if key.endswith(SCHEDULE_LABELS)}
     managers = obj["metadata"].get("managedFields") or ()
     metadata["managedFields"] = [_pick(entry, ("time", "subresource")) for entry in managers]
     return {**summary, "spec": _spec(obj), "status": _status(obj["status"])}

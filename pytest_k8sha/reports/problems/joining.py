@@ -79,6 +79,7 @@ EXPLAINED_BY: dict[str, tuple[str, ...]] = {
     "pod-keeps-restarting": MISSING_REPLICAS,
     "pods-evicted": ("rejected-by-kubelet", *_NODE),
     "last-run-failed": (*_PODS_DOWN, "pods-evicted", *_NEXT_POD, "backup-job-fails"),
+    "no-recent-backup": (),
     "api-service-unavailable": _PODS_DOWN,
     "deletion-stuck": (
         "api-service-unavailable",

@@ -48,6 +48,13 @@ _SCHEDULE_BACKUPS = (
     causes=[
         Cause("no-backup", "loss", "{object} {has|have} no backup"),
         Cause(
+            "no-recent-backup",
+            "loss",
+            "{object} {has|have} no recent backup",
+            code="backup-overdue",
+            remedy="Find out why the scheduled backups fail or no longer start, and create a backup.",
+        ),
+        Cause(
             "backup-of-missing-namespace",
             "loss",
             "{object} {has|have} no backup: the schedule names a namespace that does not exist",
@@ -82,9 +89,13 @@ _SCHEDULE_BACKUPS = (
 )
 def check_coverage(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """A claim passes if Velero, Longhorn, CloudNativePG, regular CSI snapshots or a backup CronJob
-    [cover it](backups.md#what-has-no-backup). The check reads configuration, and does not show that
-    a backup restores. There is one finding for each workload, and one for the other claims of each
-    namespace. Without any backup tool, there is one for the cluster.
+    [cover it](backups.md#what-has-no-backup). The check does not show that a backup restores.
+    There is one finding for each workload, and one for the other claims of each namespace. Without
+    any backup tool, there is one for the cluster.
+
+    A schedule counts only with a recent success. The claim fails if there is none within the longest
+    interval of the schedule plus half of that interval (at least 1 h, at most 12 h). It is skipped
+    until the first backup is due, and if a rare schedule last succeeded more than 35 days ago.
 
     A claim is skipped if a tool or operator that k8sha does not read may back it up. It is
     inconclusive if the objects of a known tool cannot be listed.
@@ -112,7 +123,7 @@ def _findings(
     without_tool = [c for c in claims if c not in answers and c.workload and c.is_bound]
 
     # Where some claims have backups, the others were probably forgotten. Otherwise the cause is one missing tool.
-    if any(answer.state is State.COVERED for answer in known):
+    if any(map(_is_scheduled, known)):
         reason = "no backup tool or backup CronJob covers it"
         known += [Coverage(c, State.NOT_SELECTED, reason, _SCHEDULE_BACKUPS) for c in without_tool]
     elif without_tool:
@@ -121,6 +132,12 @@ def _findings(
     by_subject = grouped((_subject(answer.claim), answer) for answer in known)
     for subject in sorted(by_subject, key=str):
         yield _finding(subject, by_subject[subject])
+
+
+def _is_scheduled(answer: Coverage) -> bool:
+    """Whether something is set up to back up the claim, whatever its last result."""
+    is_unconfirmed = answer.state is State.UNKNOWN and answer.schedule is not None
+    return answer.state is State.COVERED or answer.is_overdue or is_unconfirmed
 
 
 def _subject(claim: Claim) -> ObjectRef:
@@ -169,9 +186,22 @@ def _failure(subject: ObjectRef, uncovered: Sequence[Coverage]) -> Finding:
 
     names = [answer.claim.name for answer in uncovered]
     claims = f"the claim {names[0]} has" if len(names) == 1 else f"the claims {listed(names)} have"
-    seen = f"{claims} no backup: {lead.reason}"
+    missing = "no recent backup" if lead.is_overdue else "no backup"
+    seen = f"{claims} {missing}: {lead.reason}"
     if excuse:
         seen += f". {excuse}"
+
+    if lead.is_overdue:
+        related, cause = lead.reported_as or (None, "")
+        return Finding.failed(
+            subject,
+            seen,
+            remedy=lead.remedy,
+            code="backup-overdue",
+            suggestion=bool(excuse),
+            related=[ObjectRef.of(related)] if related else [],
+            symptom_of=cause,
+        )
 
     return Finding.failed(
         subject,

@@ -1,4 +1,4 @@
-"""The claims of CloudNativePG clusters that have a ScheduledBackup. AVL-DBS-004 checks that those backups succeed."""
+"""The claims of CloudNativePG clusters that have a ScheduledBackup. AVL-DBS-004 says why such a backup fails."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.disaster_recovery.backup.coverage.recency import recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     RECENT,
     BackupTool,
@@ -13,8 +14,14 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
     State,
 )
 from pytest_k8sha.extension import labels_of, name_of, value_at
-from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.systems.cloudnativepg.checks import GROUP, can_back_up
+from pytest_k8sha.systems.cloudnativepg.checks import (
+    BACKUPS_FAIL,
+    FAILED_PHASES,
+    GROUP,
+    can_back_up,
+    cron_expression,
+    last_success,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
@@ -43,28 +50,60 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
     backups = by_cluster("Backup")
     for claim in claims:
         key = (claim.namespace, labels_of(claim.obj)[CLUSTER])
-        if key in databases:
-            yield _answer(claim, databases[key], schedules.get(key, []), backups.get(key, []))
+        if key not in databases:
+            continue
+
+        own_schedules = schedules.get(key, [])
+        own_backups = backups.get(key, [])
+        active = [schedule for schedule in own_schedules if not schedule["spec"].get("suspend")]
+        for schedule in active:
+            yield _scheduled(objects, claim, databases[key], schedule, own_backups)
+        if not active:
+            yield _unscheduled(objects, claim, databases[key], own_schedules, own_backups)
 
 
-def _answer(
-    claim: Claim, database: Object, schedules: Sequence[Object], backups: Sequence[Object]
+def _scheduled(
+    objects: ClusterObjects,
+    claim: Claim,
+    database: Object,
+    schedule: Object,
+    backups: Sequence[Object],
 ) -> Coverage:
-    active = [schedule for schedule in schedules if not schedule["spec"].get("suspend")]
-    for schedule in active:
-        if can_back_up(database, schedule):
-            reason = f"ScheduledBackup {name_of(schedule)} backs up the database"
-            return Coverage(claim, State.COVERED, reason, schedule=schedule)
-    if active:
-        reason = f"the Cluster shows no configuration for the method of ScheduledBackup {name_of(active[0])}"
-        return Coverage(claim, State.UNKNOWN, reason)
+    """Returns the answer of one active ScheduledBackup."""
+    name = f"ScheduledBackup {name_of(schedule)}"
+    if can_back_up(database, schedule):
+        state = State.COVERED
+        reason = f"{name} backs up the database"
+    else:
+        state = State.UNKNOWN
+        reason = f"{name} selects the Cluster, which shows no configuration for its method"
+    answer = Coverage(claim, state, reason, schedule=schedule, reported_as=(database, BACKUPS_FAIL))
 
+    result = recency(
+        objects,
+        cron_expression(schedule),
+        last_success=last_success(database, backups),
+        since=max(obj["metadata"]["creationTimestamp"] for obj in (database, schedule)),
+    )
+    remedy = "correct what the status of the Cluster's Backups or the operator's log reports"
+    return result.applied_to(answer, remedy)
+
+
+def _unscheduled(
+    objects: ClusterObjects,
+    claim: Claim,
+    database: Object,
+    schedules: Sequence[Object],
+    backups: Sequence[Object],
+) -> Coverage:
+    """Returns the answer for a Cluster without an active ScheduledBackup."""
     if schedules:
         name = f"ScheduledBackup {claim.namespace}/{name_of(schedules[0])}"
         remedy = f"set spec.suspend of {name} to false"
         return Coverage(claim, State.INACTIVE, f"{name} is suspended", remedy, schedules[0])
 
-    if any(age(backup["metadata"]["creationTimestamp"]) < RECENT for backup in backups):
+    usable = [b for b in backups if value_at(b, "status.phase") not in FAILED_PHASES]
+    if any(objects.age(backup["metadata"]["creationTimestamp"]) < RECENT for backup in usable):
         reason = "it has a recent Backup, but no ScheduledBackup"
         return Coverage(claim, State.UNKNOWN, reason)
     if value_at(database, "spec.replica"):

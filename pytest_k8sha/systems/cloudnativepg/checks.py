@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -22,7 +23,6 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
 if TYPE_CHECKING:
@@ -42,6 +42,8 @@ MAX_UNSCHEDULED_AGE = 8 * 86400.0
 
 RULE = "WAL archiving works, and base backups succeed on schedule"
 
+BACKUPS_FAIL = "cloudnativepg-backups-fail"
+
 
 @check(
     "AVL-DBS-004",
@@ -55,7 +57,7 @@ RULE = "WAL archiving works, and base backups succeed on schedule"
     requires=["kind:clusters.postgresql.cnpg.io"],
     causes=[
         Cause(
-            "cloudnativepg-backups-fail",
+            BACKUPS_FAIL,
             "loss",
             "{object} {has|have} failing WAL archiving or backups",
             absorbs=["no-backup"],
@@ -120,7 +122,7 @@ def results(
         return [Finding.skipped(database, "it is hibernated")]
 
     problems = [*_archiving_failures(database), *_last_backup_failures(database, backups)]
-    last = _last_success(database, backups)
+    last = last_success(database, backups)
     if not (schedules or last or _methods(database)):
         reason = "CloudNativePG is not configured to back it up; backups by other tools are not seen here"
         return problems or [Finding.skipped(database, reason)]
@@ -194,7 +196,7 @@ def _last_backup_failures(database: Object, backups: Sequence[Object]) -> Iterat
             failures.append((meta["creationTimestamp"], f"Backup {meta['name']}: {reason}"))
 
     condition = _condition(database, LAST_BACKUP)
-    last = _last_success(database, backups)
+    last = last_success(database, backups)
     if condition.get("status") == "False" and condition.get("reason") != STARTED:
         message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"
         failures.append((condition.get("lastTransitionTime", last), message))
@@ -210,7 +212,7 @@ def _last_backup_failures(database: Object, backups: Sequence[Object]) -> Iterat
         )
 
 
-def _last_success(database: Object, backups: Sequence[Object], method: str = "") -> str:
+def last_success(database: Object, backups: Sequence[Object], method: str = "") -> str:
     """Returns the time of the last successful backup, by one method or by any; empty if there is none. API
     timestamps are in UTC, so they sort as text."""
     status = _status(database)
@@ -240,7 +242,7 @@ def _scheduling_failures(
         fix = _resume_fix(database, schedules, backups)
         yield _failed(database, "schedule-suspended", message, "set suspend: false", fix)
     elif not schedules and (
-        not (last := _last_success(database, backups)) or age(last) > MAX_UNSCHEDULED_AGE
+        not (last := last_success(database, backups)) or age(last) > MAX_UNSCHEDULED_AGE
     ):
         state = (
             f"its last successful backup is from {last}"
@@ -255,7 +257,7 @@ def _scheduling_failures(
     # A backup by one method must not hide that the schedule of another is overdue.
     several_methods = len({_method(schedule) for schedule in active}) > 1
     for schedule in active:
-        last = _last_success(database, backups, _method(schedule) if several_methods else "")
+        last = last_success(database, backups, _method(schedule) if several_methods else "")
         yield from _schedule_failures(database, schedule, last, backups)
 
 
@@ -264,7 +266,7 @@ def _resume_fix(
 ) -> Fix | None:
     """Returns a fix if there is only one schedule to resume, and it would work."""
     schedule = schedules[0]
-    problems = _schedule_failures(database, schedule, _last_success(database, backups), backups)
+    problems = _schedule_failures(database, schedule, last_success(database, backups), backups)
     if len(schedules) > 1 or any(
         not problem.code.startswith("backup-overdue") for problem in problems
     ):
@@ -272,6 +274,14 @@ def _resume_fix(
 
     summary = f"Resume ScheduledBackup {schedule['metadata']['name']}; a backup that was missed may start at once."
     return Fix(summary, (changes.patch(schedule, {"spec": {"suspend": False}}, "merge"),))
+
+
+def cron_expression(schedule: Object) -> str:
+    """Returns the schedule of a ScheduledBackup with six fields."""
+    expression = str(schedule["spec"]["schedule"])
+
+    # The first field is always seconds; with only five fields, the day of the week is omitted.
+    return f"{expression} *" if len(expression.split()) == 5 else expression
 
 
 def _schedule_failures(
@@ -287,8 +297,7 @@ def _schedule_failures(
         yield _failed(database, f"method-not-configured:{name}", message, remedy)
         return
 
-    # The first field is always seconds; with only five fields, the day of the week is omitted.
-    limit = allowed_age(f"{expression} *" if len(expression.split()) == 5 else expression)
+    limit = allowed_age(cron_expression(schedule))
     if limit is None:
         message = f"the schedule {expression!r} of ScheduledBackup {name} is invalid or never runs"
         yield _failed(

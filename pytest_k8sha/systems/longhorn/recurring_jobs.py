@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age, describe
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
@@ -21,7 +22,6 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
 from pytest_k8sha.suites.availability.storage import BACKUP_CONTROLS
 
 if TYPE_CHECKING:
@@ -52,6 +52,7 @@ BACKUP_VOLUME = "backup-volume"
 JOB = "recurring-job.longhorn.io/"
 GROUP = "recurring-job-group.longhorn.io/"
 ENABLED = "enabled"
+NOT_BACKED_UP = "longhorn-volume-not-backed-up"
 
 
 @check(
@@ -64,11 +65,7 @@ ENABLED = "enabled"
     remedy="Give the volume the label of a job, or of a group, that makes backups.",
     controls=BACKUP_CONTROLS,
     requires=["kind:recurringjobs.longhorn.io"],
-    causes=[
-        Cause(
-            "longhorn-volume-not-backed-up", "loss", "{object} {is|are} not backed up on schedule"
-        )
-    ],
+    causes=[Cause(NOT_BACKED_UP, "loss", "{object} {is|are} not backed up on schedule")],
 )
 def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     """Each volume needs a recurring job that creates backups or snapshots. Backups also need an

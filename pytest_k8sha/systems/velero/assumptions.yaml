@@ -37,6 +37,16 @@ assumed:
     is: scheduleName
     at: https://github.com/vmware-tanzu/velero/blob/d30d389b56068eebd675d9953492183cb7b58a78/pkg/controller/restore_controller.go
     says: selects backups by their label, so the Schedule need not exist
+  schedule_label:
+    is: velero.io/schedule-name
+    at: pkg/apis/velero/v1/labels_annotations.go
+    says: names the Schedule of a Backup, which by default has no owner
+  namespace_patterns:
+    is: includedNamespaces
+    text: ShouldExpandWildcards
+    at: pkg/util/wildcard/expand.go
+    since: v1.18.0
+    says: may have glob patterns; earlier versions list each entry but `*` as a name (getNamespacesToList)
   file_backup:
     is: [backup.velero.io/backup-volumes, backup.velero.io/backup-volumes-excludes]
     at: pkg/apis/velero/v1/labels_annotations.go

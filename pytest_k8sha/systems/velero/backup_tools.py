@@ -18,8 +18,7 @@ from pytest_k8sha.disaster_recovery.backup.coverage.tools import (
 )
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import labels_of, name_of, value_at
-from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.systems.velero import policies
+from pytest_k8sha.systems.velero import last_success, policies
 from pytest_k8sha.systems.velero.installation import GROUP, Installation, started
 from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.scope import (
@@ -29,12 +28,21 @@ from pytest_k8sha.systems.velero.scope import (
     missing_namespaces,
 )
 from pytest_k8sha.systems.velero.snapshot_count import Shortfall, shortfall
-from pytest_k8sha.systems.velero.template import CLAIMS, LEFT_OUT, Choice, includes
+from pytest_k8sha.systems.velero.template import (
+    CLAIMS,
+    LEFT_OUT,
+    NEEDS_PATTERNS,
+    UNKNOWN_VERSION,
+    Choice,
+    includes,
+    needs_pattern,
+)
 from pytest_k8sha.systems.velero.volume_methods import Method, VolumeMethods
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency
     from pytest_k8sha.extension import Object
 
 _SIMILAR = 0.75
@@ -81,7 +89,9 @@ def _with_unscheduled_backups(objects: ClusterObjects, namespaces: set[str]) -> 
     """Returns the namespaces that a recent Backup without a Schedule may include. A pipeline may create those."""
     found: set[str] = set()
     for backup in objects.list(GROUP, "Backup"):
-        if "velero.io/schedule-name" in labels_of(backup) or age(started(backup)) > RECENT:
+        if "velero.io/schedule-name" in labels_of(backup) or objects.age(started(backup)) > RECENT:
+            continue
+        if value_at(backup, "status.phase") in {"Failed", "FailedValidation"}:
             continue
 
         spec = backup.get("spec") or {}
@@ -114,12 +124,15 @@ def _omission(claim: Claim, schedules: Sequence[_Schedule]) -> Method:
             remedy = f"change spec.template.excludedNamespaces of {schedule.name} so that it does not match {namespace}"
             return Method(State.EXCLUDED, f"{reason}; {schedule.name} excludes it", remedy)
 
-    # A Schedule with a missing namespace may be the one that was meant.
-    for schedule in sorted(schedules, key=lambda schedule: not schedule.missing):
-        if schedule.coverage(claim).state > State.UNKNOWN:
+    # Of the Schedules that work, one with a missing namespace may be the one that was meant.
+    for schedule in sorted(schedules, key=lambda s: (s.is_failing, not s.missing)):
+        answer = schedule.coverage(claim)
+        if answer.state > State.UNKNOWN and not answer.is_overdue:
             continue
 
         remedy = f"add {namespace} to {NAMESPACES} of {schedule.name}"
+        if schedule.is_failing:
+            remedy = f"first repair {schedule.name}, whose backups do not complete; then {remedy}"
         if schedule.missing:
             reason += f"; {schedule.name} {describe_missing(schedule.missing)}"
             remedy += f"; it {describe_missing(schedule.missing)}"
@@ -167,11 +180,38 @@ class _Schedule:
     def coverage(self, claim: Claim) -> Coverage:
         """Returns what the Schedule does with a claim, provided that it includes its namespace."""
         state, reason, remedy = self._method(claim)
-        return Coverage(claim, state, f"{self.name} {reason}", remedy, self.obj)
+        answer = Coverage(
+            claim,
+            state,
+            f"{self.name} {reason}",
+            remedy,
+            self.obj,
+            reported_as=(self.obj, last_success.OVERDUE),
+        )
+        return self._recency.applied_to(answer, self._repair)
+
+    @cached_property
+    def is_failing(self) -> bool:
+        return self._recency.is_overdue or bool(last_success.last_failure(self.velero, self.obj))
+
+    @cached_property
+    def _recency(self) -> Recency:
+        return last_success.recency_of(self.velero, self.obj)
+
+    @cached_property
+    def _repair(self) -> str:
+        return last_success.remedy_for(self.velero, self.obj)
 
     def _method(self, claim: Claim) -> Method:
         if self.is_redacted:
             return self._method_from_counts(claim)
+
+        by_pattern = needs_pattern(self.template, claim.namespace)
+        if by_pattern and self.velero.expands_patterns is False:
+            remedy = (
+                f"add {claim.namespace} to {NAMESPACES} of {self.name}, or upgrade to Velero 1.18"
+            )
+            return Method(State.NOT_SELECTED, NEEDS_PATTERNS, remedy)
 
         volumes = self._volumes
         if isinstance(volumes, Method):
@@ -184,8 +224,10 @@ class _Schedule:
             return self._obstacle
 
         method = volumes.of(claim)
-        if method.state is State.COVERED and self._doubt:
-            return Method(State.UNKNOWN, f"{method.reason}, but {self._doubt}")
+        if method.state is State.COVERED and value_at(self.obj, "status.phase") != "Enabled":
+            return Method(State.UNKNOWN, f"{method.reason}, but Velero has not enabled it")
+        if method.state is State.COVERED and by_pattern and self.velero.expands_patterns is None:
+            return Method(State.UNKNOWN, f"{NEEDS_PATTERNS}, and {UNKNOWN_VERSION}")
         return method
 
     def _method_from_counts(self, claim: Claim) -> Method:
@@ -301,17 +343,6 @@ class _Schedule:
             f"writes to {subject}, which {problem}",
             f"{subject} {problem}: {remedy}",
         )
-
-    @cached_property
-    def _doubt(self) -> str:
-        """Why a Schedule that is configured correctly may still have no usable backup. Empty if nothing suggests it."""
-        if value_at(self.obj, "status.phase") != "Enabled":
-            return "Velero has not enabled it"
-
-        backup = self.velero.last_backup(self.obj)
-        if backup and backup["status"]["phase"] != "Completed":
-            return f"its last Backup {name_of(backup)} has the phase {backup['status']['phase']}"
-        return ""
 
 
 BACKUP_TOOLS = [BackupTool("Velero", _coverage)]

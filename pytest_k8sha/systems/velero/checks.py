@@ -1,6 +1,13 @@
 """The Velero checks. Each is defined in the module that implements it."""
 
-from pytest_k8sha.systems.velero import backup_checks, hooks, scope, trial_restore, volumes
+from pytest_k8sha.systems.velero import (
+    backup_checks,
+    hooks,
+    last_success,
+    scope,
+    trial_restore,
+    volumes,
+)
 
 CHECKS = [
     backup_checks.check_complete,  # RST-VEL-001
@@ -11,4 +18,5 @@ CHECKS = [
     trial_restore.check_restore_elsewhere,  # RST-VEL-006
     volumes.check_volume_data,  # RST-VEL-007
     scope.check_scope,  # RST-VEL-008
+    last_success.check_last_success,  # RST-VEL-009
 ]

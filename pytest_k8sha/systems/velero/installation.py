@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.extension import labels_of, name_of, owner_of, value_at
+from pytest_k8sha.rules.workloads.containers import image_tag
 from pytest_k8sha.rules.workloads.state import program_of
 
 if TYPE_CHECKING:
@@ -36,6 +38,19 @@ class Installation:
         """The Deployment of the server. None if none is recognized, as with a renamed image and container."""
         deployments = self.own("apps", "Deployment")
         return next((obj for obj in deployments if _server_container(obj)), None)
+
+    @cached_property
+    def expands_patterns(self) -> bool | None:
+        """Whether the server accepts patterns in ``includedNamespaces``. None if its version is unknown."""
+        container = self.server and _server_container(self.server)
+        if not container:
+            return None
+
+        without_digest = container.get("image", "").partition("@")[0]
+        version = re.match(r"v?(\d+)\.(\d+)", image_tag(without_digest))
+        if not version:
+            return None
+        return (int(version[1]), int(version[2])) >= (1, 18)
 
     def flag(self, name: str) -> str | None:
         """Returns the value of a flag of the server: empty if it is not set, and None if the server is unknown."""
@@ -81,9 +96,12 @@ class Installation:
         finished = [obj for obj in backups if value_at(obj, "status.phase") in _FINISHED]
         return grouped((labels_of(obj).get("velero.io/schedule-name", ""), obj) for obj in finished)
 
+    def finished_backups(self, schedule: Object) -> list[Object]:
+        return self._backups.get(name_of(schedule), [])
+
     def last_backup(self, schedule: Object) -> Object | None:
         """Returns the newest finished Backup of a Schedule."""
-        return max(self._backups.get(name_of(schedule), []), key=started, default=None)
+        return max(self.finished_backups(schedule), key=started, default=None)
 
 
 def started(backup: Object) -> str:

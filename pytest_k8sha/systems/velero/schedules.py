@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
+from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import (
@@ -20,7 +21,15 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.systems.velero import expected, policies
 from pytest_k8sha.systems.velero.archive import API
-from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
+from pytest_k8sha.systems.velero.installation import Installation
+from pytest_k8sha.systems.velero.template import (
+    CLAIMS,
+    NEEDS_PATTERNS,
+    UNKNOWN_VERSION,
+    Choice,
+    includes,
+    needs_pattern,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster
@@ -80,6 +89,9 @@ def omissions_of(
         if not any(includes(template_of(schedule), namespace) for namespace in plan.namespaces):
             continue
 
+        for namespace in _unmatched_namespaces(judge, cluster, schedule, plan):
+            omissions[name, namespace] = NEEDS_PATTERNS
+
         choice = _choice(judge, cluster, schedule, plan)
         if choice is None:
             problem = "names a resource policy that does not exist, so Velero rejects its backups"
@@ -93,6 +105,21 @@ def omissions_of(
         for key, omission in _omitted_objects(judge, cluster, partial_choices, plan):
             omissions.setdefault(key, omission)
     return omissions
+
+
+def _unmatched_namespaces(
+    judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: VeleroPlan
+) -> list[str]:
+    """Returns the namespaces of the plan that a Schedule misses, because its server does not expand patterns."""
+    by_pattern = [name for name in plan.namespaces if needs_pattern(template_of(schedule), name)]
+    if not by_pattern:
+        return []
+
+    expands_patterns = Installation(ClusterObjects(cluster), plan.namespace).expands_patterns
+    if expands_patterns is None:
+        reason = f"it {NEEDS_PATTERNS}, and {UNKNOWN_VERSION}"
+        judge.skipped(f"schedule {name_of(schedule)}", reason, about=schedule)
+    return by_pattern if expands_patterns is False else []
 
 
 def _omitted_objects(

@@ -14,9 +14,15 @@ from pytest_k8sha.disaster_recovery.backup.coverage.objects import (
 )
 from pytest_k8sha.extension import Cause, Finding, NotEvaluated, check, labels_of, name_of
 from pytest_k8sha.suites.restore.controls import BACKUP
-from pytest_k8sha.systems.velero.installation import GROUP
+from pytest_k8sha.systems.velero.installation import GROUP, Installation
 from pytest_k8sha.systems.velero.schedules import template_of
-from pytest_k8sha.systems.velero.template import Choice, includes
+from pytest_k8sha.systems.velero.template import (
+    UNKNOWN_VERSION,
+    Choice,
+    includes,
+    namespace_patterns,
+    needs_pattern,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
@@ -69,6 +75,12 @@ def describe_missing(missing: list[str]) -> str:
             "{object} {names|name} a namespace that does not exist",
             code="missing-namespace",
         ),
+        Cause(
+            "velero-schedule-pattern-unsupported",
+            "loss",
+            "{object} {selects|select} namespaces by a pattern, which needs Velero 1.18",
+            code="pattern-unsupported",
+        ),
     ],
     reads=["cronjobs.batch"],
     on_copy="configuration",
@@ -78,6 +90,9 @@ def check_scope(cluster: Cluster, judge: Judge) -> None:
     """The check needs no restore plan. A Schedule fails if it includes no existing namespace, or
     if its label selectors match no workload, pod, Service or claim there. One that is limited to
     other kinds, such as Secrets, is skipped if it has a selector, and so is a paused one.
+
+    Before version 1.18, Velero takes a pattern such as `team-*` in `includedNamespaces` as a name. A
+    Schedule that relies on one fails there, and is skipped if the server's image shows no version.
 
     A missing namespace beside existing ones is a suggestion. [RST-COV-001](#rst-cov-001) reports
     the claims that it leaves without a backup.
@@ -110,6 +125,18 @@ def _finding(objects: ClusterObjects, schedule: Object, existing: Collection[str
             schedule, f"it {why}", remedy=remedy, code="no-namespace", field=NAMESPACES
         )
 
+    velero = Installation(objects, schedule["metadata"]["namespace"])
+    by_pattern = sorted(name for name in included if needs_pattern(template, name))
+    if by_pattern and velero.expands_patterns is False:
+        patterns = listed(namespace_patterns(template))
+        return Finding.failed(
+            schedule,
+            f"Velero before 1.18 takes {patterns} as a name, and backs up nothing in {listed(by_pattern)}",
+            remedy=f"list each namespace by its name in {NAMESPACES}, or upgrade to Velero 1.18",
+            code="pattern-unsupported",
+            field=NAMESPACES,
+        )
+
     choice = Choice.of(template, objects.kinds.values())
     if choice.selectors and not any(_selected(objects, choice, included)):
         if wants_cluster_objects or choice.included:
@@ -131,6 +158,8 @@ def _finding(objects: ClusterObjects, schedule: Object, existing: Collection[str
             suggestion=True,
         )
 
+    if by_pattern and velero.expands_patterns is None:
+        return Finding.skipped(schedule, f"its patterns need Velero 1.18, and {UNKNOWN_VERSION}")
     return Finding.passed(schedule, f"it includes {listed(sorted(included)) or 'no namespace'}")
 
 

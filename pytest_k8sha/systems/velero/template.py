@@ -18,13 +18,33 @@ if TYPE_CHECKING:
 CLAIMS = "persistentvolumeclaims"
 LEFT_OUT = "velero.io/exclude-from-backup"
 """The label that excludes an object from every backup."""
+NEEDS_PATTERNS = "includes the namespace only by a pattern, which needs Velero 1.18"
+UNKNOWN_VERSION = "the image of the server does not show its version"
 
 
 def includes(template: Mapping[str, Any], namespace: str) -> bool:
-    """Whether the template includes a namespace. Velero accepts glob patterns."""
+    """Whether the template includes a namespace. Velero accepts glob patterns, but see `needs_pattern`."""
     return _is_included(
         namespace, template.get("includedNamespaces"), template.get("excludedNamespaces")
     )
+
+
+def namespace_patterns(template: Mapping[str, Any]) -> list[str]:
+    """Returns the entries of ``includedNamespaces`` that Velero takes as names before version 1.18.
+
+    A single ``*``, and the patterns of ``excludedNamespaces``, work in every version.
+    """
+    included = template.get("includedNamespaces") or []
+    if "*" in included:
+        return []
+    return [entry for entry in included if any(symbol in entry for symbol in "*?[")]
+
+
+def needs_pattern(template: Mapping[str, Any], namespace: str) -> bool:
+    """Whether only one of the `namespace_patterns` includes a namespace."""
+    if not namespace_patterns(template) or namespace in template["includedNamespaces"]:
+        return False
+    return includes(template, namespace)
 
 
 def _is_included(name: str, included: list[str] | None, excluded: list[str] | None) -> bool:

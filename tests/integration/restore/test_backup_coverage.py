@@ -28,6 +28,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
 from pytest_k8sha.suites.restore.coverage import check_coverage
 from pytest_k8sha.systems import cloudnativepg, csi_snapshots, longhorn, velero
+from pytest_k8sha.systems.velero.last_success import check_last_success
 from pytest_k8sha.systems.velero.scope import check_scope
 from tests import detection
 from tests.integration.helpers.statuses import defined, kept
@@ -86,7 +87,7 @@ class Lab:
         )
         spaces = {name: self.admin.create_namespace(name) for name in ("shop", "velero")}
         try:
-            with kept(self.admin, mutant, BASE, spaces):
+            with kept(self.admin, mutant, BASE, {**spaces, "now": days_ago(0.5)}):
                 eventually(lambda: self._is_running(spaces), what="the pods run", timeout=90)
                 return self._run_checks(spaces["shop"])
         finally:
@@ -111,10 +112,11 @@ class Lab:
         reader = Cluster(
             state, LocalProvider(), run=self.admin.run, private=self.folder, ceiling=Impact.OBSERVE
         )
-        judges = {"RST-COV-001": Judge(), "RST-VEL-008": Judge()}
+        judges = {"RST-COV-001": Judge(), "RST-VEL-008": Judge(), "RST-VEL-009": Judge()}
         check_coverage(reader, [namespace], judges["RST-COV-001"])
         with suppress(NotEvaluated, ApiError):  # its judge then has no findings
             check_scope(reader, judges["RST-VEL-008"])
+            check_last_success(reader, judges["RST-VEL-009"])
         return judges
 
 
@@ -159,7 +161,7 @@ def cronjob(name, *, suspend=False, host="", claim=""):
         "suspend": suspend,
         "jobTemplate": {"spec": {"template": {"spec": pod}}},
     }
-    return obj("batch/v1", "CronJob", name, spec=spec)
+    return obj("batch/v1", "CronJob", name, spec=spec, status={"lastSuccessfulTime": days_ago(1)})
 
 
 def policy(action):
@@ -169,7 +171,7 @@ def policy(action):
 
 
 def backup(phase, **labels):
-    status = {"phase": phase, "startTimestamp": days_ago(1)}
+    status = {"phase": phase, "startTimestamp": days_ago(0.1)}
     return obj("velero.io/v1", "Backup", "last", "${velero}", labels=labels, spec={}, status=status)
 
 
@@ -177,9 +179,7 @@ ELSEWHERE = schedule(includedNamespaces=["${velero}"])
 NO_SNAPSHOTS = schedule(snapshotVolumes=False)
 WITH_POLICY = {"resourcePolicy": {"kind": "configmap", "name": "volumes"}}
 WITHOUT_VELERO = [
-    {"kind": kind, "delete": True}
-    for kind in (*VELERO_KINDS, "Deployment", "DaemonSet")
-    if kind != "Backup"
+    {"kind": kind, "delete": True} for kind in (*VELERO_KINDS, "Deployment", "DaemonSet")
 ]
 
 
@@ -193,7 +193,7 @@ class TestWithVelero:
     @pytest.mark.proof
     def test_the_good_set_up_passes(self, lab):
         verdicts = {check: judge.conclude()[0] for check, judge in lab.judge().items()}
-        assert verdicts == {"RST-COV-001": PASSED, "RST-VEL-008": PASSED}
+        assert verdicts == {"RST-COV-001": PASSED, "RST-VEL-008": PASSED, "RST-VEL-009": PASSED}
 
     @pytest.mark.parametrize(
         "name",
@@ -381,12 +381,23 @@ def test_only_a_longhorn_job_that_backs_up_the_volume_covers_it(lab):
         "patch": {"spec": {"csi": {"driver": "driver.longhorn.io"}}},
     }
     storage = [
-        obj(api, "Volume", "${shop}-orders", spec={"numberOfReplicas": 3}),
+        obj(
+            api,
+            "Volume",
+            "${shop}-orders",
+            spec={"numberOfReplicas": 3},
+            status={"lastBackupAt": days_ago(1)},
+        ),
         obj(api, "BackupTarget", "default", spec={}, status={"available": True}),
     ]
 
     def result(task, group):
-        job = obj(api, "RecurringJob", "nightly", spec={"task": task, "groups": [group]})
+        job = obj(
+            api,
+            "RecurringJob",
+            "nightly",
+            spec={"task": task, "groups": [group], "cron": "0 2 * * *"},
+        )
         finding = lab.finding(*WITHOUT_VELERO, driver, overlay=[*storage, job])
         return finding.verdict, finding.code
 
@@ -403,7 +414,13 @@ def test_a_cloudnativepg_cluster_needs_an_active_scheduled_backup(lab):
         "patch": {"metadata": {"labels": {"cnpg.io/cluster": "orders"}}},
     }
     store = {"barmanObjectStore": {"destinationPath": "s3://orders/"}}
-    database = obj(api, "Cluster", "orders", spec={"instances": 1, "backup": store})
+    database = obj(
+        api,
+        "Cluster",
+        "orders",
+        spec={"instances": 1, "backup": store},
+        status={"lastSuccessfulBackup": days_ago(1)},
+    )
 
     def result(*suspended):
         spec = {"cluster": {"name": "orders"}, "schedule": "0 0 2 * * *"}

@@ -98,11 +98,17 @@ _PUBLIC_FIELD = re.compile(
     r"|(service|serviceAccount|node|cluster|controller|section|claim|.*Class)Name|.*(Policy|Action|Time(stamp)?)"
     # What a backup schedule selects, and how it copies volumes.
     r"|(in|ex)cluded(Namespaces|\w*Resources)|storageLocation|volumeSnapshotLocations|accessMode|provider|task|groups|method"
+    # When it runs, and when it last succeeded.
+    r"|cron|lastBackup(At)?|lastSuccessfulBackup|stoppedAt"
 )
 # Fields that name a Secret and do not hold one: secretName, existingSecretName.
 _SECRET_REFERENCE = re.compile(r".*[sS]ecret(Name|-name|-namespace|ProviderClass)")
 # A name, an image or a schedule: "nginx:1.27", "*/5 * * * *". It has no "=", quote or line break.
 _PUBLIC_VALUE = re.compile(r"[\w .,:/*+-]{0,253}(@sha256:\w+)?")
+# The schedules that are no `_PUBLIC_VALUE`: "@daily", "@every 6h", "CRON_TZ=Europe/Oslo 0 2 * * *".
+_SCHEDULE = re.compile(
+    r"((CRON_)?TZ=[\w/+-]{1,40} )?(@([a-z]{3,6}ly|midnight|every [\d.hms]+)|[\d ,/*?-]+)"
+)
 # The keys of an OpenAPI schema that only document it.
 _PROSE = frozenset({"description", "example", "externalDocs", "title", "deprecationWarning"})
 # The keys of an OpenAPI schema that a placeholder could violate.
@@ -406,7 +412,8 @@ def _string(value: str, key: str, mode: _Mode) -> str:
         is_public = (
             _PUBLIC_FIELD.fullmatch(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
         )
-        if is_public or HARMLESS.fullmatch(value):
+        is_schedule = key in {"schedule", "cron"} and _SCHEDULE.fullmatch(value)
+        if is_public or is_schedule or HARMLESS.fullmatch(value):
             return value
     return placeholder(value)
 

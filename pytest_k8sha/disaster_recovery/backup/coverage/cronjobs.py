@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.kube.objects import name_of, value_at
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.disaster_recovery.backup.coverage.claims import Content, claim_volumes
+from pytest_k8sha.disaster_recovery.backup.coverage.recency import Recency, recency
 from pytest_k8sha.disaster_recovery.backup.coverage.tools import BackupTool, Coverage, State
 from pytest_k8sha.rules.workloads.state import program_of
 
@@ -55,12 +56,15 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
                 called += by_workload.get(workload, [])
 
         dumped = [claim for claim in called if not _stores_files(claim)]
-        for claim in mounted:
-            yield _answer(claim, cronjob, name, "mounts the claim")
-        for claim in dumped:
-            yield _answer(claim, cronjob, name, "connects to the workload")
+        answers = [_answer(claim, cronjob, name, "mounts the claim") for claim in mounted]
+        answers += [_answer(claim, cronjob, name, "connects to the workload") for claim in dumped]
 
-        if cronjob["spec"].get("suspend"):
+        result = _recency_of(objects, cronjob)
+        remedy = f"read the events of {name} and the log of its last Job, and correct the cause"
+        for answer in answers:
+            yield result.applied_to(answer, remedy)
+
+        if cronjob["spec"].get("suspend") or result.is_overdue:
             continue
 
         # A server of files may be the source of the backup, or its destination.
@@ -71,6 +75,15 @@ def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Cove
         for claim in candidates:
             reason = f"{name} may back it up, but its settings do not show what it copies"
             yield Coverage(claim, State.UNKNOWN, reason)
+
+
+def _recency_of(objects: ClusterObjects, cronjob: Object) -> Recency:
+    return recency(
+        objects,
+        cronjob["spec"]["schedule"],
+        last_success=value_at(cronjob, "status.lastSuccessfulTime") or "",
+        since=cronjob["metadata"]["creationTimestamp"],
+    )
 
 
 def _stores_files(claim: Claim) -> bool:
@@ -87,7 +100,13 @@ def _answer(claim: Claim, cronjob: Object, name: str, relation: str) -> Coverage
         return Coverage(claim, State.INACTIVE, f"{name} is suspended", remedy, cronjob)
     if _CHECKS.search(name_of(cronjob)):
         return Coverage(claim, State.UNKNOWN, f"{name} {relation}, but may only check a backup")
-    return Coverage(claim, State.COVERED, f"{name} {relation}", schedule=cronjob)
+    return Coverage(
+        claim,
+        State.COVERED,
+        f"{name} {relation}",
+        schedule=cronjob,
+        reported_as=(cronjob, "backup-job-fails"),
+    )
 
 
 def _makes_backups(cronjob: Object) -> bool:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 
 if TYPE_CHECKING:
@@ -49,15 +50,24 @@ class ClusterObjects:
 
     def require_copied(self, resource: str) -> None:
         """Raises `NotEvaluated` if the cluster is a copy that could not read a resource, such as ``cronjobs.batch``."""
-        reason = self._not_copied.get(resource)
+        reason = self._source.get("unread", {}).get(resource)
         if reason:
             problem = f"this copy lacks the {resource} of its source ({reason})"
             raise NotEvaluated(problem, remedy=remedy_for(reason))
 
     @cached_property
-    def _not_copied(self) -> dict[str, str]:
-        facts = origin.annotation(self.cluster.snapshot.list("v1", "Namespace"))
-        return dict(json.loads(facts)["unread"]) if facts else {}
+    def observed_at(self) -> float:
+        """The Unix time that the objects describe: now, or for a copy the time of its snapshot."""
+        taken = self._source.get("taken")
+        return seconds_of(taken) if taken else clock.epoch()
+
+    def age(self, timestamp: str) -> float:
+        """Returns the seconds from a timestamp until `observed_at`."""
+        return self.observed_at - seconds_of(timestamp)
+
+    @cached_property
+    def _source(self) -> Object:
+        return origin.facts_of(self.cluster.snapshot.list("v1", "Namespace"))
 
 
 def is_redacted(value: object) -> bool:

@@ -27,12 +27,17 @@ def survey(objects: ClusterObjects, claims: Sequence[Claim]) -> dict[Claim, Cove
     for tool in (*BACKUP_TOOLS, CRONJOBS, OTHER_TOOLS):
         for answer in _ask(tool, objects, claims):
             earlier = best.get(answer.claim)
-            if earlier is None or answer.state < earlier.state:
+            if earlier is None or _rank(answer) < _rank(earlier):
                 best[answer.claim] = answer
 
     for answer in list(_replicas_of_covered(claims, best)):
         best[answer.claim] = answer
     return best
+
+
+def _rank(answer: Coverage) -> tuple[bool, bool, State]:
+    """Of the reasons why a claim has no backup, the schedule that should have made one comes first."""
+    return answer.state > State.UNKNOWN, not answer.is_overdue, answer.state
 
 
 def _ask(tool: BackupTool, objects: ClusterObjects, claims: Sequence[Claim]) -> list[Coverage]:

@@ -47,6 +47,10 @@ class Coverage:
     reason: str
     remedy: str = ""
     schedule: Object | None = None
+    is_overdue: bool = False
+    """For `State.INACTIVE`, whether the schedule is meant to run, and has no recent success."""
+    reported_as: tuple[Object, str] | None = None
+    """The object and the cause under which another check reports an overdue backup, so that both make one problem."""
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, name_of, owner_of, value_at
+from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.clusters.kube.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.health import conditions
@@ -38,7 +38,7 @@ def symptoms(state: ClusterState) -> Iterator[Symptom]:
             continue
 
         runs = (obj for obj in objects if obj.get("status") and is_run(obj))
-        for key, series in grouped((_series_of(run), run) for run in runs).items():
+        for key, series in grouped((_series_of(state, run), run) for run in runs).items():
             failure = _last_failure(state, series) if key is not None else None
             if failure and _still_matters(state, failure):
                 remedy = (
@@ -58,15 +58,20 @@ def unfinished_backups(state: ClusterState) -> Iterator[Symptom]:
         for run in filter(is_run, objects):
             status = run.get("status") or {}
             is_running = str(status.get("phase")).lower() in {"inprogress", "running"}
-            started = max(moment_of(status.get(key)) for key in START_TIMES)
+            started = _started(run)
             if is_running and started and state.age(run, started) > 2 * DAY:
                 text = "it started more than two days ago, and has not finished"
                 yield Symptom(run, conditions.CODE, text, since=started, grace=0.0)
 
 
-def _series_of(run: Object) -> Hashable:
+def _started(run: Object) -> float:
+    """Returns when a run started, or 0. The object of a backup that was found in a store is younger than that."""
+    return max(moment_of(value_at(run, f"status.{key}")) for key in START_TIMES)
+
+
+def _series_of(state: ClusterState, run: Object) -> Hashable:
     """Returns what the runs of one task share. None if the run's owner reports the result itself."""
-    owner = owner_of(run)
+    owner = state.owner_reference(run)
     if owner:
         return owner["uid"] if _SCHEDULE.search(owner["kind"]) else None
 
@@ -77,7 +82,9 @@ def _series_of(run: Object) -> Hashable:
 
 
 def _last_failure(state: ClusterState, series: list[Object]) -> Symptom | None:
-    for run in sorted(series, key=lambda run: (created(run), name_of(run)), reverse=True):
+    for run in sorted(
+        series, key=lambda run: (_started(run) or created(run), name_of(run)), reverse=True
+    ):
         for symptom in conditions.of_object(state, run):
             if symptom.grace < IN_PROGRESS or condition(run, "Failed").get("status") == "True":
                 return symptom

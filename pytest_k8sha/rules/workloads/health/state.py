@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING
+from itertools import product
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import (
     annotations_of,
@@ -19,7 +20,7 @@ from pytest_k8sha.clusters.kube.objects import (
     value_at,
 )
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
-from pytest_k8sha.clusters.kube.summaries import END_TIMES
+from pytest_k8sha.clusters.kube.summaries import END_TIMES, SCHEDULE_LABELS
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
@@ -109,7 +110,7 @@ class ClusterState:
     def owners(self, obj: Object) -> Iterator[Object]:
         """Yields the chain of owners, the nearest first. One that was not read has only its kind and name."""
         for _ in range(_MAX_OWNERS):
-            owner = owner_of(obj)
+            owner = self.owner_reference(obj)
             # The node of a static pod does not manage it.
             if not owner or owner["kind"] == "Node":
                 return
@@ -118,6 +119,28 @@ class ClusterState:
             known = self.find(group_of(owner), owner["kind"], owner["name"], namespace)
             obj = known or stand_in({**owner, "namespace": namespace})
             yield obj
+
+    def owner_reference(self, obj: Object) -> Mapping[str, Any]:
+        """Returns the reference to the owner of an object, or else to the schedule that a label of a run names.
+
+        A backup usually has no owner, so that it is not deleted with its schedule.
+        """
+        owner = owner_of(obj)
+        if owner or not is_run(obj):
+            return owner
+
+        names = [name for key, name in labels_of(obj).items() if key.endswith(SCHEDULE_LABELS)]
+        for name, kind in product(names, ("Schedule", f"Scheduled{obj['kind']}")):
+            schedule = self.find(group_of(obj), kind, name, namespace_of(obj))
+            if schedule:
+                uid = schedule["metadata"].get("uid")
+                return {
+                    "apiVersion": schedule["apiVersion"],
+                    "kind": kind,
+                    "name": name,
+                    "uid": uid,
+                }
+        return {}
 
     def subject_of(self, obj: Object) -> ObjectRef:
         """Returns the object, or else its nearest owner, whose name stays the same from night to night."""

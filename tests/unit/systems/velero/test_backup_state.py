@@ -15,8 +15,8 @@ import pytest
 from ci.generators import systems
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.schedules import allowed_age
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability.backup_schedules import allowed_age
 from pytest_k8sha.systems.cloudnativepg import checks as cnpg_backups
 from pytest_k8sha.systems.longhorn import recurring_jobs as longhorn_jobs
 from pytest_k8sha.systems.velero import archive, volumes
