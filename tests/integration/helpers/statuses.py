@@ -55,3 +55,20 @@ def defined(cluster: Cluster, definitions: Path) -> Iterator[None]:
     finally:
         for one in made:
             cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
+
+
+def schemaless_crd(group: str, kind: str) -> dict:
+    """A CRD that accepts any field. As in Velero, the status is not a subresource."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    plural = f"{kind.lower()}s"
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "scope": "Namespaced",
+            "names": {"kind": kind, "plural": plural},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        },
+    }

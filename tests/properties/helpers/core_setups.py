@@ -1,0 +1,93 @@
+"""The set-ups of workloads, tenants and backups, whose files follow no common convention."""
+
+from __future__ import annotations
+
+import yaml
+
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.rules.tenancy.models.registry import Models
+from pytest_k8sha.systems import tenant_crd, velero
+from tests.integration.helpers import metrics
+from tests.integration.helpers.statuses import schemaless_crd
+from tests.properties.helpers.setups import FIXTURES, Setup, mutants_of
+
+WORKLOADS = FIXTURES / "workloads"
+TENANTS = FIXTURES / "tenants"
+VELERO_KINDS = ("Schedule", "Backup", "BackupStorageLocation", "VolumeSnapshotLocation")
+
+MEASURED = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: dns, namespace: kube-system}
+spec:
+  selector: {matchLabels: {app: dns}}
+  template:
+    metadata: {labels: {app: dns}}
+    spec:
+      containers: [{name: dns, image: dns, resources: {limits: {cpu: 200m, memory: 170Mi}}}]
+---
+apiVersion: metrics.k8s.io/v1beta1
+kind: PodMetrics
+metadata: {name: dns-0, namespace: kube-system}
+timestamp: "${now}"
+containers: [{name: dns, usage: {cpu: 10m, memory: 20Mi}}]
+---
+apiVersion: metrics.k8s.io/v1beta1
+kind: NodeMetrics
+metadata: {name: node-0}
+timestamp: "${now}"
+usage: {cpu: '1', memory: 1Gi}
+"""
+
+
+def _workloads(name, suite, base, **options):
+    return Setup(name, mutants_of(suite, base), [WORKLOADS / f"{base}.yaml"], **options)
+
+
+def _tenancy():
+    """A tenant that the mutants change, and a good neighbour."""
+    files = [*sorted(TENANTS.glob("good/*.yaml")), *sorted(TENANTS.glob("fairness/*.yaml"))]
+    files.remove(TENANTS / "good" / "tenant.yaml")
+    policies = manifests.load([FIXTURES / "policies"])
+    neighbour = manifests.load(files, {"tenant": "neighbour"})
+
+    models = Models()
+    orders = [models.ordinary(name) for name in ("neighbour", "tenant")]
+
+    def tenants(cluster):
+        return [models.describe(cluster, order) for order in orders]
+
+    return Setup(
+        "tenancy", mutants_of("tenancy"), files, [*policies, *neighbour], {"tenants": tenants}
+    )
+
+
+def _usage():
+    crds = [
+        metrics.definition("pods", "PodMetrics", "Namespaced"),
+        metrics.definition("nodes", "NodeMetrics", "Cluster"),
+    ]
+    return Setup("usage", mutants_of("usage"), support=[*crds, *yaml.safe_load_all(MEASURED)])
+
+
+SETUPS = [
+    _workloads("workloads", "availability", "good"),
+    _workloads("entrance", "availability", "entrance"),
+    _workloads("references", "references", "references"),
+    _workloads("restarts", "restarts", "restarts", pods_keep_running=True),
+    Setup("control-plane", mutants_of("availability", "none")),
+    _tenancy(),
+    _usage(),
+    Setup(
+        "tenant_crd",
+        mutants_of("tenant-operators", "handbook"),
+        [tenant_crd.SYSTEM.fixtures / "handbook.yaml"],
+        manifests.load([tenant_crd.SYSTEM.fixtures / "handbook-crd.yaml"]),
+    ),
+    Setup(
+        "coverage",
+        mutants_of("coverage", "coverage"),
+        [velero.SYSTEM.fixtures / "coverage.yaml"],
+        [schemaless_crd("velero.io", kind) for kind in VELERO_KINDS],
+    ),
+]

@@ -1,0 +1,193 @@
+"""Puts one case after another on a real control plane. Only the objects that differ are replaced."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import NamedTuple
+
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, is_ready
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.wait import eventually
+from tests.mutants.setups import certificates
+from tests.properties.helpers.setups import Case
+
+CLUSTER = "lab=local,nodes=3,node_grace=600,start_timeout=400,audit=none"
+TIMEOUT = 120
+CRD = "CustomResourceDefinition"
+POD = ("v1", "Pod")
+CLAIM = ("v1", "PersistentVolumeClaim")
+RECONCILED = [
+    ("apps/v1", "Deployment"),
+    ("apps/v1", "ReplicaSet"),
+    ("apps/v1", "StatefulSet"),
+    ("apps/v1", "DaemonSet"),
+    ("policy/v1", "PodDisruptionBudget"),
+    ("discovery.k8s.io/v1", "EndpointSlice"),
+    ("v1", "ResourceQuota"),
+    POD,
+    CLAIM,
+]
+"""The kinds that controllers change after a case is applied."""
+VALUES = {name: name for name in ("tenant", "neighbour", "shop", "velero")}
+VALUES |= {"webhook": "https://127.0.0.1:1/", "webhook-ca": ""}
+
+
+class Key(NamedTuple):
+    api_version: str
+    kind: str
+    namespace: str
+    name: str
+
+    @classmethod
+    def of(cls, obj):
+        meta = obj["metadata"]
+        return cls(obj["apiVersion"], obj["kind"], meta.get("namespace", ""), meta["name"])
+
+
+class Lab:
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.objects = {}
+        """The manifests of the current case, by key."""
+        self.good_objects = []
+        """The namespaced objects of the good set-up, as the API server returned them."""
+        self._setup = None
+        self._values = {}
+        self._preexisting = set()
+
+    def load(self, case):
+        """Applies a case, and waits for the controllers."""
+        if case.setup is not self._setup:
+            self._start(case.setup)
+
+        in_place = case.setup.pods_keep_running
+        if in_place:
+            self._sync(Case(case.setup).objects(self._values))
+        self._sync(case.objects(self._values), in_place=in_place)
+
+    def _start(self, setup):
+        self._setup = None
+        self._sync([])
+        for claim in self._list([CLAIM]):  # those of StatefulSets outlive them
+            self._delete(Key.of(claim))
+
+        self._values = VALUES | certificates() | _times()
+        self._sync(Case(setup).objects(self._values))
+        self._setup = setup
+
+        kinds = {key[:2] for key in self.objects if key.namespace}
+        self.good_objects = self._list(sorted({*kinds, *RECONCILED, ("v1", "Namespace")}))
+
+    def _sync(self, objects, *, in_place=False):
+        wanted = {Key.of(obj): obj for obj in manifests.in_order(objects)}
+        if wanted == self.objects:
+            return
+
+        for key, obj in reversed(list(self.objects.items())):
+            is_updated = key in wanted and (in_place or key.kind == "Namespace")
+            if wanted.get(key) != obj and not is_updated:
+                self._delete(key)
+                del self.objects[key]
+        eventually(lambda: not self._garbage(), what="deleted pods are gone", timeout=TIMEOUT)
+
+        for key, obj in wanted.items():
+            if self.objects.get(key) != obj:
+                self._apply(key, obj)
+        self._await_controllers()
+
+    def _apply(self, key, obj):
+        if key.namespace:
+            self._ensure_namespace(key.namespace)
+
+        resource = self.cluster.resource(key.api_version, key.kind)
+        if key not in self.objects and resource.find(key.name, key.namespace):
+            self._preexisting.add(key)
+
+        applied = resource.apply(obj)
+        self.objects[key] = obj
+        if key.kind == CRD:
+            self.cluster.await_kinds([applied])
+        elif obj.get("status") and "status" in resource.kind.subresources:
+            resource.patch(key.name, {"status": obj["status"]}, key.namespace, subresource="status")
+
+    def _ensure_namespace(self, name):
+        accounts = self.cluster.resource("v1", "ServiceAccount")
+        if accounts.find("default", name):
+            return
+
+        with ApiError.suppress(409):
+            self.cluster.resource("v1", "Namespace").create({"metadata": {"name": name}})
+        eventually(lambda: accounts.find("default", name), timeout=TIMEOUT)
+
+    def _delete(self, key):
+        resource = self.cluster.resource(key.api_version, key.kind)
+
+        # Deleting a namespace takes seconds. An empty apply removes the fields that the case has set.
+        is_default_account = (key.kind, key.name) == ("ServiceAccount", "default")
+        if key.kind == "Namespace" or is_default_account or key in self._preexisting:
+            self._preexisting.discard(key)
+            metadata = {"name": key.name, "namespace": key.namespace}
+            resource.apply({"apiVersion": key.api_version, "kind": key.kind, "metadata": metadata})
+            return
+
+        with ApiError.suppress(404):
+            resource.delete(key.name, key.namespace, grace=0)
+            resource.patch(key.name, {"metadata": {"finalizers": None}}, key.namespace)
+
+    def _list(self, kinds):
+        return [obj for kind in kinds for obj in self.cluster.resource(*kind).list()]
+
+    def _garbage(self):
+        """Returns the ReplicaSets and pods whose workload is deleted."""
+        objects = self._list([kind for kind in RECONCILED if kind[0] == "apps/v1" or kind == POD])
+        uids = {obj["metadata"]["uid"] for obj in objects}
+
+        owned = [obj for obj in objects if controller(obj).get("apiVersion") == "apps/v1"]
+        return [obj for obj in owned if controller(obj)["uid"] not in uids]
+
+    def _await_controllers(self):
+        previous = None
+
+        def pending():
+            nonlocal previous
+            objects = self._list(RECONCILED)
+            versions = {(Key.of(obj), obj["metadata"]["resourceVersion"]) for obj in objects}
+            changed = versions ^ (previous or set())
+            previous = versions
+
+            unreconciled = [Key.of(obj) for obj in objects if not _is_reconciled(obj)]
+            return [*changed, *(key for key in unreconciled if not self._has_given_status(key))]
+
+        eventually(
+            pending,
+            accept=lambda keys: not keys,
+            what="the controllers are idle",
+            timeout=TIMEOUT,
+            interval=0.15,
+        )
+
+    def _has_given_status(self, key):
+        return "status" in self.objects.get(key, {})
+
+
+def _is_reconciled(obj):
+    status = obj.get("status", {})
+    if obj["kind"] == "Pod" and controller(obj):
+        is_unschedulable = condition(obj, "PodScheduled").get("status") == "False"
+        has_result = is_ready(obj) or is_unschedulable or status["phase"] != "Pending"
+        return has_result and not is_being_deleted(obj)
+    if obj["apiVersion"] == "apps/v1":
+        return "observedGeneration" in status
+    if obj["kind"] == "PodDisruptionBudget":
+        return "conditions" in status
+    return True
+
+
+def _times():
+    hours_ago = {"now": 0, "yesterday": 23, "old": 72}
+    return {
+        name: f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
+        for name, hours in hours_ago.items()
+    }

@@ -1,0 +1,92 @@
+"""The good set-ups, each with its mutants. A system with a ``good.yaml`` is found by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.registry import systems
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.rules import mutants
+from pytest_k8sha.rules.check_index import bundled_checks
+from pytest_k8sha.rules.mutants import Mutant
+
+FIXTURES = bundled("fixtures")
+READ_ONLY = {
+    check: spec for check, spec in bundled_checks().items() if spec.impact is Impact.OBSERVE
+}
+MUTANTS = mutants.read_only(mutants.built_in(), bundled_checks())
+
+
+@dataclass(eq=False)
+class Setup:
+    name: str
+    mutants: list[Mutant]
+    files: list[Path] = field(default_factory=list)
+    """The manifests that the mutants change."""
+    support: list[dict] = field(default_factory=list)
+    """Further objects that the checks need, such as CRDs."""
+    fixtures: dict[str, Callable] = field(default_factory=dict)
+    """Replace the fixtures of these names. They can request others, ``case`` and ``lab``."""
+    checks: list[str] = field(default_factory=list)
+    """Checks for the good set-up, besides those that its mutants name."""
+    pods_keep_running: bool = False
+    """Whether a mutant is applied after the pods of the good set-up have started."""
+
+
+@dataclass(eq=False)
+class Case:
+    """A good set-up, or one of its mutants."""
+
+    setup: Setup
+    mutant: Mutant | None = None
+
+    def __str__(self):
+        return f"{self.setup.name}/{self.mutant.name if self.mutant else 'good'}"
+
+    @property
+    def checks(self):
+        if self.mutant:
+            named = set(self.mutant.checks)
+        else:
+            named = {check for mutant in self.setup.mutants for check in mutant.checks}
+            named.update(self.setup.checks)
+        return sorted(named & READ_ONLY.keys())
+
+    def objects(self, values):
+        """Returns the manifests, with ``values`` for their placeholders."""
+        # A mutant names objects as the files do, so placeholders are replaced after its changes.
+        unchanged = {name: f"${{{name}}}" for name in values}
+        objects = manifests.load(self.setup.files, unchanged)
+        if self.mutant:
+            objects = self.mutant.changed(objects)
+
+        return manifests.fill([*self.setup.support, *objects], values)
+
+
+def mutants_of(suite, base="good"):
+    """Returns the mutants of a folder that a shared cluster can have."""
+    selected = [m for m in MUTANTS.values() if (m.suite, m.base) == (suite, base)]
+    return list(filter(_changes_only_objects, selected))
+
+
+def _changes_only_objects(mutant):
+    has_own_cluster = mutant.cluster not in ({}, {"members": 1})
+    return not (has_own_cluster or mutant.faults or mutant.contexts or mutant.plan or mutant.spoil)
+
+
+def of_systems():
+    """Yields the set-up of each system that has a ``good.yaml`` and read-only checks."""
+    for system in systems():
+        good = system.fixtures / "good.yaml"
+        if not (system.built_in and good.exists()):
+            continue
+
+        own = mutants.read_only(mutants.of_system(system), bundled_checks()).values()
+        usable = [m for m in own if m.base == "good" and _changes_only_objects(m)]
+        if usable:
+            crds = manifests.load(system.fixtures.glob("crd.yaml"))
+            yield Setup(system.package.rpartition(".")[2], usable, [good], crds)
