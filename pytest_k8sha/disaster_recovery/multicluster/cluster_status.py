@@ -28,7 +28,7 @@ from pytest_k8sha.disaster_recovery.multicluster import VERBS
 from pytest_k8sha.faults.probes import tls_handshake
 from pytest_k8sha.faults.probes.control_plane import age, parse_health
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
-from pytest_k8sha.rules.workloads import node_lifecycle
+from pytest_k8sha.rules.workloads import node_lifecycle, pod_resources
 from pytest_k8sha.rules.workloads.model import controller, is_ready
 
 if TYPE_CHECKING:
@@ -358,22 +358,14 @@ def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatu
 
 
 def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction]:
-    """Returns the sum of the requests of all containers, by resource."""
+    """Returns the sum of the requests of all pods, by resource."""
     unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 
-    # Most containers request one of a few quantities, so each is counted first, and parsed once.
-    counts: Counter[tuple[str, str]] = Counter()
+    requested: dict[str, Fraction] = defaultdict(Fraction)
     for pod in _items(cluster, deadline, "/api/v1/pods", fieldSelector=unfinished):
         # The field selector does not apply to a cached list.
-        if is_terminated(pod):
-            continue
-        for container in pod["spec"].get("containers") or []:
-            requests = value_at(container, "resources.requests") or {}
-            counts.update(requests.items())
-
-    requested: dict[str, Fraction] = defaultdict(Fraction)
-    for (resource, quantity), count in counts.items():
-        requested[resource] += count * parse(quantity)
+        if not is_terminated(pod):
+            pod_resources.add(requested, pod_resources.requests(pod["spec"]))
     return requested
 
 

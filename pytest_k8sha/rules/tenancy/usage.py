@@ -1,9 +1,7 @@
 """Computes each tenant's quota usage, resource requests and cost.
 
 ``cost = amount * price * hours``. The amount is what the tenant's pods and claims currently *request*, because a
-request is reserved whether it is used or not; price and hours come from the price file. A pod's effective request is
-its overhead plus the larger of two sums: its containers and sidecars, or any one init container and the sidecars before
-it (https://kubernetes.io/docs/concepts/workloads/pods/init-containers/, "Resource sharing within containers").
+request is reserved whether it is used or not; price and hours come from the price file.
 Terminated pods request nothing.
 """
 
@@ -17,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import is_terminated
 from pytest_k8sha.clusters.kube.quantity import format_quantity, parse
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
+from pytest_k8sha.rules.workloads import pod_resources
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -136,20 +135,7 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
 
 def requested(spec: Mapping[str, Any], resource: str) -> Fraction:
     """Returns a pod's effective request for one resource."""
-    sidecars = init_peak = Fraction(0)
-    for container in spec.get("initContainers") or []:
-        request = _amount((container.get("resources") or {}).get("requests"), resource)
-        if container.get("restartPolicy") == "Always":
-            sidecars += request
-            init_peak = max(init_peak, sidecars)
-        else:
-            init_peak = max(init_peak, sidecars + request)
-
-    running = sum(
-        (_amount((c.get("resources") or {}).get("requests"), resource) for c in spec["containers"]),
-        sidecars,
-    )
-    return max(running, init_peak) + _amount(spec.get("overhead"), resource)
+    return pod_resources.requests(spec).get(resource, Fraction(0))
 
 
 def _amount(quantities: Mapping[str, Any] | None, resource: str) -> Fraction:

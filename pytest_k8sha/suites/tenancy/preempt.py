@@ -19,6 +19,7 @@ from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import usable_node_names
 from pytest_k8sha.rules.tenancy.resource_limits import quotas
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
+from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -124,28 +125,11 @@ def _fullest_node(cluster: Cluster) -> tuple[str, Fraction]:
     for pod in cluster.resource("v1", "Pod").list():
         node_name = pod["spec"].get("nodeName", "")
         if node_name in free and not is_terminated(pod):
-            free[node_name] -= _cpu_request(pod)
+            free[node_name] -= pod_resources.requests(pod["spec"]).get("cpu", 0)
 
     control_plane = {name for name in names if is_control_plane(nodes[name])}
     chosen = min(set(names) - control_plane or set(names), key=lambda name: free[name])
     return chosen, free[chosen]
-
-
-def _cpu_request(pod: dict[str, Any]) -> Fraction:
-    """Returns a pod's effective request: the sum of its containers and sidecars, or its largest init container, plus
-    its overhead
-    (https://kubernetes.io/docs/concepts/workloads/pods/init-containers/#resource-sharing-within-containers)."""
-    spec = pod["spec"]
-
-    def cpu(holder: dict[str, Any]) -> Fraction:
-        return parse(((holder.get("resources") or {}).get("requests") or {}).get("cpu", "0"))
-
-    inits = spec.get("initContainers") or []
-    sidecars = [container for container in inits if container.get("restartPolicy") == "Always"]
-    steady = sum(map(cpu, [*spec["containers"], *sidecars]), Fraction(0))
-    overhead = parse((spec.get("overhead") or {}).get("cpu", "0"))
-    # A pod may also set requests for itself as a whole, in spec.resources.
-    return max(steady, *map(cpu, inits), cpu(spec)) + overhead
 
 
 def _pod_requesting(

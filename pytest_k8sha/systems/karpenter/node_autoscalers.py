@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from fractions import Fraction
 from functools import cached_property
 from typing import Any
 
@@ -19,6 +18,7 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     labels_of,
 )
+from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.model import HOST
 from pytest_k8sha.rules.workloads.node_autoscalers import Growth
 from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints
@@ -76,10 +76,11 @@ class NodePool:
         if not any(map(self._satisfies, node_affinity.terms(pod))):
             return "does not match the pods' node selector or node affinity"
 
+        requests = pod_resources.requests(pod)
         used = (self.obj.get("status") or {}).get("resources") or {}
         for name, limit in (self._spec.get("limits") or {}).items():
             left = parse(str(limit)) - parse(str(used.get(name, 0)))
-            requested = _requested(pod, name)
+            requested = requests.get(name, 0)
             if left < requested or (left <= 0 and name in {"cpu", "memory", "nodes"}):
                 return f"has reached its limit of {limit} {name}"
         return ""
@@ -183,15 +184,6 @@ def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
     # Gte is Gt or In, and Lte is Lt or In.
     operators = [operator[:2], "In"] if operator in {"Gte", "Lte"} else [operator]
     return any(node_affinity.holds({**requirement, "operator": name}, labels) for name in operators)
-
-
-def _requested(pod: Mapping[str, Any], resource: str) -> Fraction:
-    """Returns the sum of the containers' requests for a resource."""
-    requests = [
-        (container.get("resources") or {}).get("requests") or {}
-        for container in pod.get("containers") or []
-    ]
-    return sum((parse(str(request.get(resource, 0))) for request in requests), Fraction())
 
 
 class Karpenter(NodeAutoscaler):

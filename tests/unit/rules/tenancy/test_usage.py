@@ -73,7 +73,7 @@ def test_every_mistake_of_a_price_file_is_reported(tmp_path: Path) -> None:
             "2500m",
         ),
         ({"containers": [{}], "overhead": {"cpu": "250m"}}, "250m"),
-        ({"containers": [{"resources": {"limits": {"cpu": "4"}}}]}, "0"),
+        ({"containers": [{"resources": {"limits": {"cpu": "4"}}}]}, "4"),
     ],
 )  # fmt: skip
 def test_what_a_pod_requests(spec: dict[str, Any], cpu: str) -> None:

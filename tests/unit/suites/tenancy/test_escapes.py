@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.rules.tenancy import escape_pods
-from pytest_k8sha.suites.tenancy import images, noise, placement, preempt, process_isolation
+from pytest_k8sha.rules.workloads import pod_resources
+from pytest_k8sha.suites.tenancy import images, noise, placement, process_isolation
 from pytest_k8sha.suites.tenancy.noise import RequestSeries
 from pytest_k8sha.suites.tenancy.placement import Node, placement_attempts
 
@@ -139,7 +140,7 @@ def container(cpu: str | None, **more: Any) -> dict[str, Any]:
 )
 def test_requests_are_summed_as_the_scheduler_does(spec: dict[str, Any], cpus: str) -> None:
     """Containers and sidecars together, or the largest init container, or what the pod asks for as a whole."""
-    assert preempt._cpu_request({"spec": spec}) == Fraction(cpus)
+    assert pod_resources.requests(spec).get("cpu", 0) == Fraction(cpus)
 
 
 def test_each_way_to_a_reserved_node_names_it() -> None:

@@ -1,0 +1,41 @@
+"""Each way to request two CPUs counts as two CPUs."""
+
+import pytest
+
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import look
+from pytest_k8sha.rules.tenancy import usage
+from pytest_k8sha.systems.karpenter.node_autoscalers import NodePool
+from tests.unit.disaster_recovery.multicluster.test_cluster_status import asked
+
+ONE = {"resources": {"requests": {"cpu": "1"}}}
+TWO = {"resources": {"requests": {"cpu": "2000m"}}}
+SPECS = {
+    "request": {"containers": [TWO]},
+    "limit": {"containers": [{"resources": {"limits": {"cpu": 2}}}]},
+    "sidecar": {"containers": [ONE], "initContainers": [ONE | {"restartPolicy": "Always"}]},
+    "init container": {"containers": [ONE], "initContainers": [TWO]},
+    "pod level": {"containers": [{}], **TWO},
+    "overhead": {"containers": [ONE], "overhead": {"cpu": "1"}},
+}
+
+pytestmark = pytest.mark.parametrize("spec", SPECS.values(), ids=SPECS)
+
+
+def test_in_the_cost_of_a_tenant(spec):
+    assert usage.requested(spec, "cpu") == 2
+
+
+@pytest.mark.parametrize(("limit", "is_full"), [("1", True), ("2", False)])
+def test_against_the_limit_of_a_node_pool(spec, limit, is_full):
+    pool = NodePool({"metadata": {"name": "main"}, "spec": {"limits": {"cpu": limit}}})
+    assert bool(pool.refusal(spec)) is is_full
+
+
+def test_in_the_status_of_a_cluster(spec, tmp_path):
+    node = {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}
+    answers = {
+        "/api/v1/nodes": (200, {"items": [node]}),
+        "/api/v1/pods": (200, {"items": [{"metadata": {"name": "p"}, "spec": spec}]}),
+    }
+    with asked(tmp_path, answers) as cluster:
+        assert look(cluster, 20).share == {"cpu": 0.5}
