@@ -31,6 +31,7 @@ from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause
 from pytest_k8sha.drills import spread_causes
 from pytest_k8sha.rules.workloads.objects import Object, budget_selects
 from pytest_k8sha.rules.workloads.scheduler import node_affinity
+from pytest_k8sha.rules.workloads.scheduler.taints import seconds_until_eviction
 
 _KUBELET_MESSAGES = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError"}
 """The waiting reasons whose message cannot contain the output or the environment of a container."""
@@ -240,13 +241,9 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
         return _NODE_LOST, Cause(reason="NodeLost", message=message, remedy=remedy)
 
     # Kubernetes evicts the pod only after its toleration of the unreachable node has run out.
-    seconds = [
-        toleration["tolerationSeconds"]
-        for toleration in pod["spec"].get("tolerations") or []
-        if toleration.get("key") == "node.kubernetes.io/unreachable"
-        and "tolerationSeconds" in toleration
-    ]
-    delay = f" (tolerationSeconds: {min(seconds)})" if seconds else ""
+    tolerations = pod["spec"].get("tolerations") or []
+    seconds = seconds_until_eviction(tolerations, "node.kubernetes.io/unreachable")
+    delay = f" (tolerationSeconds: {seconds:.0f})" if seconds else ""
     message = f"on a node that is not ready ({node}), and not evicted yet{delay}"
     return _NODE_LOST, Cause(
         reason="NodeNotReady", message=message, remedy=f"{remedy}, or lower tolerationSeconds"

@@ -93,11 +93,6 @@ def _zones_without_eviction(state: Rescheduling) -> set[str]:
 
 
 def _is_never_evicted(replica: Replica) -> bool:
-    """Whether a pod stays on an unreachable node without a time limit.
-
-    The taint eviction controller uses the first toleration that matches.
-    """
-    for toleration in replica.pod["spec"].get("tolerations") or []:
-        if taints.tolerates(toleration, _NO_EXECUTE):
-            return toleration.get("tolerationSeconds") is None
-    return False
+    """Whether a pod stays on an unreachable node without a time limit."""
+    tolerations = replica.pod["spec"].get("tolerations") or []
+    return taints.seconds_until_eviction(tolerations, _NO_EXECUTE["key"]) is None

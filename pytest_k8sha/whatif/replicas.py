@@ -177,7 +177,7 @@ class Source:
         for name in replica.claims:
             claim = self.find("persistentvolumeclaims", name, replica.namespace)
             volume = self.find("persistentvolumes", value_at(claim, "spec.volumeName"))
-            affinity = volumes.affinity_of(volume, zone_labels=False)
+            affinity = volumes.affinity_of(volume, zone_labels=True, nodes=self.nodes.values())
             if affinity:  # taints do not concern a volume
                 constraints.append(affinity | {"tolerations": [{"operator": "Exists"}]})
         return constraints

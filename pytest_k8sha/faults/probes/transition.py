@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from pytest_k8sha.rules.workloads.scheduler.taints import tolerates
+from pytest_k8sha.rules.workloads.scheduler.taints import seconds_until_eviction
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 
@@ -47,15 +47,6 @@ def lost_node_tolerations(seconds: int) -> list[dict[str, Any]]:
 
 
 def toleration(pod: dict[str, Any]) -> float | None:
-    """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration
-    (``tolerations.GetMinTolerationTime`` of the taint eviction controller)."""
-    taint = {"key": UNREACHABLE, "effect": "NoExecute"}
+    """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration."""
     entries = (pod.get("spec") or {}).get("tolerations") or []
-    # A toleration without a key is valid only with the operator Exists.
-    valid = [entry for entry in entries if entry.get("key") or entry.get("operator") == "Exists"]
-    seconds = [entry.get("tolerationSeconds") for entry in valid if tolerates(entry, taint)]
-    if not seconds:
-        return 0.0
-
-    finite = [float(s) for s in seconds if s is not None]
-    return max(0.0, min(finite)) if finite else None
+    return seconds_until_eviction(entries, UNREACHABLE)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
+
+_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,18}")
+"""Kubernetes accepts neither a plus sign nor leading zeros."""
 
 
 def admits(node: Mapping[str, Any], tolerations: Iterable[Mapping[str, Any]]) -> bool:
@@ -31,6 +35,34 @@ def tolerates(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
         if toleration.get(field) and toleration[field] != taint.get(field):
             return False
 
-    if toleration.get("operator") == "Exists":
+    operator = toleration.get("operator")
+    if operator == "Exists":
         return True
+    # The API server accepts these only with the feature gate TaintTolerationComparisonOperators.
+    if operator == "Gt":
+        return _is_less(toleration.get("value"), taint.get("value"))
+    if operator == "Lt":
+        return _is_less(taint.get("value"), toleration.get("value"))
     return (toleration.get("value") or "") == (taint.get("value") or "")
+
+
+def seconds_until_eviction(tolerations: Iterable[Mapping[str, Any]], key: str) -> float | None:
+    """Returns how long a pod stays on a node with this ``NoExecute`` taint; None if it is never evicted.
+
+    The taint eviction controller uses the first toleration that matches (``GetMatchingTolerations``).
+    """
+    taint = {"key": key, "effect": "NoExecute"}
+    for toleration in tolerations:
+        # A toleration without a key is valid only with the operator Exists.
+        is_valid = toleration.get("key") or toleration.get("operator") == "Exists"
+        if is_valid and tolerates(toleration, taint):
+            seconds = toleration.get("tolerationSeconds")
+            return None if seconds is None else max(0.0, float(seconds))
+    return 0.0
+
+
+def _is_less(left: object, right: object) -> bool:
+    """Whether both values are 64-bit integers, and the first is smaller."""
+    if not (_INTEGER.fullmatch(str(left)) and _INTEGER.fullmatch(str(right))):
+        return False
+    return -(2**63) <= int(str(left)) < int(str(right)) < 2**63

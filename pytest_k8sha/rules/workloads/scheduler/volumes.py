@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 
 ZONE_KEYS = (ZONE, "failure-domain.beta.kubernetes.io/zone")
 
+_REGION_KEYS = ("topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region")
 _UNATTACHED_TYPES = frozenset({"local", "hostPath", "nfs"})
 _NODE_KEY_SUFFIXES = ("hostname", "/node", "/nodename")
 
@@ -57,32 +59,56 @@ def access_modes(claim: Object | None) -> list[str]:
     return value_at(claim, "spec.accessModes") or []
 
 
-def affinity_of(volume: Object | None, *, zone_labels: bool) -> Object:
+def affinity_of(
+    volume: Object | None, *, zone_labels: bool, nodes: Iterable[Object] = ()
+) -> Object:
     """Returns a pod spec that selects the nodes that can mount a PersistentVolume; empty if all can.
 
-    With ``zone_labels``, a volume without ``spec.nodeAffinity`` is limited to the zones in its labels, as by the
-    VolumeZone plugin. Only older volumes have such labels. The rules about restarts do not evaluate them, and a
-    rehearsal leaves them to the real scheduler.
+    With ``zone_labels``, a volume without ``spec.nodeAffinity`` is limited to the zones and regions in its labels, as
+    by the VolumeZone plugin. Pass the cluster's ``nodes``: the plugin also accepts those with old labels or none.
     """
     required = value_at(volume, "spec.nodeAffinity.required")
     if required:
         return node_affinity.requiring(required)
 
-    zones = _zone_label(volume) if volume and zone_labels else ""
-    if not zones:
+    if not (volume and zone_labels):
+        return {}
+    return _affinity_of_labels(volume, nodes)
+
+
+def _affinity_of_labels(volume: Object, nodes: Iterable[Object]) -> Object:
+    labels = labels_of(volume)
+    with_current_keys: list[Object] = []
+    with_own_keys: list[Object] = []
+    for current, deprecated in (ZONE_KEYS, _REGION_KEYS):
+        key = current if labels.get(current) else deprecated
+        if labels.get(key):
+            # The label of a regional disk joins its zones with two underscores.
+            requirement = {"operator": "In", "values": labels[key].split("__")}
+            with_current_keys.append({"key": current, **requirement})
+            with_own_keys.append({"key": key, **requirement})
+    if not with_current_keys:
         return {}
 
-    # The label of a regional disk joins its zones with two underscores.
-    in_zones = {"key": ZONE, "operator": "In", "values": zones.split("__")}
-    return node_affinity.requiring({"nodeSelectorTerms": [{"matchExpressions": [in_zones]}]})
+    # Messages show the terms, so an unusual one is only added if a node needs it.
+    terms = [with_current_keys]
+    without_zone = [node for node in nodes if ZONE not in labels_of(node)]
+    unlabelled: list[Object] = [
+        {"key": key, "operator": "DoesNotExist"} for key in (*ZONE_KEYS, *_REGION_KEYS)
+    ]
+    for term in (with_own_keys, unlabelled):
+        affinity = _any_of([term])
+        if term not in terms and any(
+            node_affinity.matches(affinity, node) for node in without_zone
+        ):
+            terms.append(term)
+    return _any_of(terms)
 
 
-def _zone_label(volume: Object) -> str:
-    labels = labels_of(volume)
-    for key in ZONE_KEYS:
-        if key in labels:
-            return labels[key]
-    return ""
+def _any_of(terms: list[list[Object]]) -> Object:
+    return node_affinity.requiring(
+        {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
+    )
 
 
 def restricted_volumes(inventory: Inventory, workload: Workload) -> list[Volume] | None:
@@ -105,7 +131,9 @@ def restricted_volumes(inventory: Inventory, workload: Workload) -> list[Volume]
                 return None
 
             volume = volumes.get(value_at(claims.get(name), "spec.volumeName"))
-            affinity = affinity_of(volume, zone_labels=True)
+            affinity = affinity_of(
+                volume, zone_labels=True, nodes=inventory.node_filters.nodes.values()
+            )
             if volume and affinity:
                 restricted.append(Volume(volume["metadata"]["name"], name, pod, affinity))
     return restricted

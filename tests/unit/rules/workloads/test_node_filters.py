@@ -8,9 +8,12 @@ import pytest
 
 from pytest_k8sha.rules.workloads.model import HOST, ZONE
 from pytest_k8sha.rules.workloads.node_lifecycle import is_temporary
-from pytest_k8sha.rules.workloads.scheduler import node_affinity, volumes
+from pytest_k8sha.rules.workloads.scheduler import node_affinity, taints, volumes
 from pytest_k8sha.rules.workloads.scheduler.node_filters import NodeFilters
 from tests.unit.workload_sample import inventory, nodes, workload
+
+REGION = "topology.kubernetes.io/region"
+OLD_ZONE = "failure-domain.beta.kubernetes.io/zone"
 
 
 def tainted(node, key):
@@ -76,3 +79,36 @@ def test_an_inventory_forgets_the_results_when_its_nodes_are_replaced():
 
     cluster.nodes = nodes(5)
     assert len(cluster.room(web, HOST)) == 5
+
+
+@pytest.mark.parametrize(
+    ("of_volume", "of_node", "expected"),
+    [
+        ({ZONE: "a"}, {ZONE: "b"}, False),
+        ({ZONE: "a"}, {}, True),
+        ({ZONE: "a"}, {REGION: "eu"}, False),
+        ({ZONE: "a"}, {OLD_ZONE: "a"}, False),
+        ({OLD_ZONE: "a"}, {ZONE: "a"}, True),
+        ({OLD_ZONE: "a"}, {OLD_ZONE: "a"}, True),
+        ({REGION: "eu"}, {REGION: "us"}, False),
+    ],
+)
+def test_the_labels_of_a_volume_select_nodes_as_in_the_scheduler(of_volume, of_node, expected):
+    node = {"metadata": {"name": "n", "labels": of_node}}
+    affinity = volumes.affinity_of(
+        {"metadata": {"labels": of_volume}}, zone_labels=True, nodes=[node]
+    )
+
+    assert node_affinity.matches(affinity, node) is expected
+
+
+@pytest.mark.parametrize(
+    ("operator", "tolerated"), [("Gt", {"1000"}), ("Lt", {"95", "0"}), ("Equal", {"900"})]
+)
+def test_a_toleration_can_compare_integers(operator, tolerated):
+    toleration = {"key": "sla", "operator": operator, "value": "900"}
+    values = ["1000", "900", "95", "0", "0950", "9.5", "high", "", str(2**63)]
+
+    assert {
+        v for v in values if taints.tolerates(toleration, {"key": "sla", "value": v})
+    } == tolerated

@@ -190,6 +190,18 @@ def test_the_volume_of_a_replica_needs_its_secret_and_its_zone() -> None:
     assert codes(required_objects.objects(setup.lookup, setup.pod)) == ["claim-lost:data-db-0"]
 
 
+@pytest.mark.parametrize(("zone", "code"), [("a", "passed"), ("b", "volume-affinity")])
+def test_the_zone_label_of_a_volume_counts_like_its_node_affinity(zone: str, code: str) -> None:
+    workload, pod = running()
+    workload["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}}]
+    volume = obj("PersistentVolume", "v", "", metadata={"labels": {ZONE: zone}}, spec={})
+    claim = obj("PersistentVolumeClaim", "data-db-0", spec={"volumeName": "v"})
+
+    setup = Setup(workload, pod, volume, claim, node("a"))
+
+    assert codes(setup.placement.matching(setup.pod)) == [code]
+
+
 def test_pod_security_applies_to_the_pod_after_mutation() -> None:
     namespace = obj("Namespace", "shop", "", metadata={"labels": {ENFORCE: "baseline"}})
     injected = {

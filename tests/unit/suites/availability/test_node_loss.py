@@ -22,8 +22,8 @@ HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
         ([{**HERE, "tolerationSeconds": 300}], 300.0),
         ([HERE], None),
         ([{"operator": "Exists"}], None),
-        ([{"operator": "Exists"}, {**HERE, "tolerationSeconds": 300}], 300.0),
-        ([{**HERE, "tolerationSeconds": 300}, {**HERE, "tolerationSeconds": 5}], 5.0),
+        ([{"operator": "Exists"}, {**HERE, "tolerationSeconds": 300}], None),
+        ([{**HERE, "tolerationSeconds": 300}, {**HERE, "tolerationSeconds": 5}], 300.0),
         ([{**HERE, "effect": "NoSchedule"}], 0.0),
         ([{"key": "other", "operator": "Exists"}], 0.0),
         ([{"operator": "Equal"}], 0.0),
@@ -31,7 +31,7 @@ HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
     ],
 )
 def test_how_long_a_pod_stays(tolerations: list[dict[str, Any]], seconds: float | None) -> None:
-    """As GetMinTolerationTime of the taint eviction controller: the least of those given, for ever if none is."""
+    """As in the taint eviction controller, the first toleration that matches decides."""
     assert toleration({"spec": {"tolerations": tolerations}}) == seconds
 
 
