@@ -276,15 +276,14 @@ def _is_etcd(pod: Object) -> bool:
 
 
 def _outage_risks(pods: Sequence[Object], loss: _Loss) -> list[str]:
-    """Reports the controllers that have ready pods, and would have none left."""
-    by_owner = grouped((owner_of(pod), pod) for pod in pods)
+    """Reports the controllers that would have no ready pod left, and each lost pod without a controller."""
+    bare = {f"pod {_full_name(pod)}": [pod] for pod in pods if not owner_of(pod)}
+    by_owner = grouped((owner_of(pod), pod) for pod in pods if owner_of(pod))
+
     risks = []
-    for owner in sorted(by_owner):
-        siblings = by_owner[owner]
-        lost = [pod for pod in siblings if loss.includes(pod)]
+    for subject, siblings in (*sorted(bare.items()), *sorted(by_owner.items())):
         ready = sum(is_serving(pod) for pod in siblings)
-        if lost and ready and not loss.remaining(siblings):
-            subject = owner or f"pod {_full_name(lost[-1])}"
+        if ready and not loss.remaining(siblings):
             risks.append(f"none of {ready} ready pods of {subject} would remain")
     return risks
 

@@ -80,8 +80,9 @@ class PodsEngine:
             matching = [p for p in matching if _container_status(p, selection.container)]
 
         # The blast radius is a share of all running pods of the controllers that own a matching pod.
-        owners = {preflight.owner_of(p) for p in matching}
+        owners = {preflight.owner_of(p) for p in matching} - {""}
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
+        population += sum(not preflight.owner_of(p) for p in matching)
         self._pods = {p["metadata"]["uid"]: p for p in matching}
         targets = tuple(map(preflight.pod_target, matching))
         instead = "" if matching else self._why_no_target(selection)

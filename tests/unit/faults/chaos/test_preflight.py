@@ -274,3 +274,12 @@ def test_a_thousand_pods_are_judged_in_a_second() -> None:
     assert len(chosen) == 30
     assert risks == {"budget": [], "quorum": [], "outage": [], "system": []}
     assert os.times().user - began < 1.0
+
+
+def test_a_bare_pod_is_no_replica_of_another() -> None:
+    """The loss of a pod without a controller has the same risk with and without an unrelated one."""
+    database = pod("db", owner="")
+    alone = preflight.pod_risks([database], [], ["uid-shop-db"])
+
+    assert alone["outage"]
+    assert preflight.pod_risks([database, pod("debug", owner="")], [], ["uid-shop-db"]) == alone
