@@ -65,6 +65,28 @@ def limits(pod_spec: Mapping[str, Any]) -> Amounts:
     )
 
 
+def limit_in_force(pod: Mapping[str, Any], container: Mapping[str, Any], name: str) -> Fraction:
+    """The limit of a running container; 0 if it has none. While a resize is pending, only its status has it."""
+    for key in ("containerStatuses", "initContainerStatuses"):
+        for status in (pod.get("status") or {}).get(key) or ():
+            if status["name"] == container["name"]:
+                return _limit(status, name) or _limit(container, name)
+    return _limit(container, name)
+
+
+def shared_limit(pod: Mapping[str, Any], name: str) -> Fraction:
+    """The pod-level limit in force, which all containers of a running pod share; 0 if it has none."""
+    desired = _limit(pod["spec"], name)
+    if not desired:
+        return desired
+    return _limit(pod.get("status") or {}, name) or desired
+
+
+def _limit(parent: Mapping[str, Any], name: str) -> Fraction:
+    quantities = (parent.get("resources") or {}).get("limits") or {}
+    return _parse(quantities.get(name, "0"))
+
+
 def show(resource: str, value: Fraction) -> str:
     """A quantity for messages: bytes have the largest binary suffix that is exact."""
     if value and any(part in resource for part in ("memory", "storage", "hugepages")):

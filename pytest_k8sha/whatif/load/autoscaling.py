@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 IN_TIME = 120
 """The seconds within which a new pod must be ready to count."""
-_TOLERANCE = 1.1
+_DEFAULT_TOLERANCE = "0.1"
 _DEFAULT_POLICIES: list[Object] = [{"type": "Pods", "value": 4}, {"type": "Percent", "value": 100}]
 
 
@@ -61,7 +61,10 @@ def scale_up(autoscaler: Object, usage: WorkloadUsage) -> ScaleUp:
     possible = allowed if has_other_metric else 0
 
     desired = max((_desired_replicas(metric, usage) for metric in metrics), default=0)
-    if desired <= current * _TOLERANCE:
+    tolerance = quantity.parse(rules.get("tolerance", _DEFAULT_TOLERANCE))
+    # Rounded, because with a tolerance of 0 an error in the last digit would add a pod.
+    desired = round(desired, 6)
+    if desired <= float(current * (1 + tolerance)):
         return ScaleUp("adds no pod, because it counts the lost pods as idle", 0, possible)
 
     pods = min(math.ceil(desired) - current, allowed)
@@ -85,18 +88,33 @@ def _desired_replicas(metric: Object, usage: WorkloadUsage) -> float:
     if source.get("name") != "cpu":
         return 0
 
-    used = 0.0
-    requested = 0.0
-    for container in long_running(usage.replicas[0].pod["spec"]):
-        if source.get("container") in {None, container["name"]}:
-            used += usage.averages.get(container["name"], 0)
-            requested += pod_resources.declared(container, "requests").get("cpu", 0)
+    spec = usage.replicas[0].pod["spec"]
+    only = source.get("container")
+    containers = [
+        container for container in long_running(spec) if only in {None, container["name"]}
+    ]
+    used = sum(usage.averages.get(container["name"], 0) for container in containers)
 
     if "averageValue" in source["target"]:
         target = float(quantity.parse(source["target"]["averageValue"]))
     else:
+        requested = _cpu_request(spec, containers, is_whole_pod=only is None)
         target = requested * source["target"].get("averageUtilization", 0) / 100
     return len(usage.replicas) * used / target if target else 0
+
+
+def _cpu_request(spec: Object, containers: list[Object], *, is_whole_pod: bool) -> float:
+    """Returns the request to which a utilization refers; 0 if the autoscaler cannot compute it.
+
+    As ``calculateRequests`` in kubernetes/kubernetes, pkg/controller/podautoscaler/replica_calculator.go.
+    """
+    if is_whole_pod and pod_resources.declared(spec, "requests"):
+        return float(pod_resources.requests(spec).get("cpu", 0))
+
+    requests = [pod_resources.declared(container, "requests") for container in containers]
+    if any("cpu" not in request for request in requests):
+        return 0
+    return float(sum(request["cpu"] for request in requests))
 
 
 def _startup_seconds(pod: Object) -> float:

@@ -105,7 +105,7 @@ def _describe_workload(load: WorkloadLoad, basis: str) -> str:
     amounts = f"{figures.cores(demand.needed)} instead of {figures.cores(demand.used)}"
     text = (
         f"{_setting(load.outcome)}, the remaining {pods} {demand.share * 100:.0f} % of {bound} "
-        f"(container {demand.container}: {amounts}, from {basis})"
+        f"({demand.subject}: {amounts}, from {basis})"
     )
 
     if load.scale_up:
@@ -122,7 +122,7 @@ def _workload_remedy(load: WorkloadLoad) -> str:
     field = "limit" if demand.has_limit else "request"
     return (
         f"{more_pods}, and spread the pods over nodes and zones; or, if the nodes have room, raise "
-        f"the CPU {field} of container {demand.container} well above {figures.cores(demand.needed)}"
+        f"the CPU {field} of {demand.subject} well above {figures.cores(demand.needed)}"
     )
 
 

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.load.nodes import NodeUsage
     from pytest_k8sha.whatif.replicas import Replica
 
+WHOLE_POD = ""
+"""In place of the name of a container: all containers of a pod that has a pod-level limit."""
+
 _IDLE = 0.02
 """The cores below which a container is taken for idle, such as a sidecar that reloads files."""
 _ALWAYS_AVAILABLE = 0.25
@@ -45,6 +48,11 @@ class PodDemand:
     used: float
     available: float
     has_limit: bool
+
+    @property
+    def subject(self) -> str:
+        """What needs the CPU, for messages."""
+        return "the whole pod" if self.container == WHOLE_POD else f"container {self.container}"
 
     @property
     def share(self) -> float:
@@ -98,7 +106,7 @@ class WorkloadUsage:
             demands.append(
                 PodDemand(name, pods, needed, busiest.used, busiest.available, busiest.has_limit)
             )
-        return max(demands, key=lambda demand: demand.share, default=None)
+        return max(demands, key=lambda demand: (demand.share, demand.is_bounded), default=None)
 
     def _used(self, name: str, replica: Replica) -> float:
         container = self._containers[name].get(replica)
@@ -111,6 +119,8 @@ class WorkloadUsage:
             self.unmeasured += 1
             return
 
+        free = nodes.free(replica.node)
+        largest_burst = 0.0
         for container in long_running(replica.pod["spec"]):
             name = container["name"]
             if name not in samples:
@@ -119,27 +129,40 @@ class WorkloadUsage:
             sample = samples[name].cpu
             peak = usage.cpu_peak(replica.namespace, pod, name)
             self.has_peak |= peak is not None
+            used = max(sample, peak or 0)
+            largest_burst = max(largest_burst, used - sample)
 
-            limit = _limit(container, replica.pod)
-            on_node = _available_on_node(container, sample, nodes.free(replica.node))
+            limit = float(pod_resources.limit_in_force(replica.pod, container, "cpu")) or math.inf
+            on_node = _available_on_node(_request(replica.pod, container), sample, free)
             self._containers[name][replica] = _Container(
-                replica, max(sample, peak or 0), min(limit, on_node), has_limit=limit <= on_node
+                replica, used, min(limit, on_node), has_limit=limit <= on_node
+            )
+
+        shared = float(pod_resources.shared_limit(replica.pod, "cpu"))
+        if shared:
+            # The peaks of the containers need not coincide, so only one is added.
+            total = sum(amount.cpu for amount in samples.values()) + largest_burst
+            self._containers[WHOLE_POD][replica] = _Container(
+                replica, total, shared, has_limit=True
             )
 
 
-def _limit(container: Object, pod: Object) -> float:
-    """Returns the CPU limit of the container, or else that of its pod. A limit of 0 means none."""
-    for holder in (container, pod["spec"]):
-        limit = pod_resources.declared(holder, "limits").get("cpu")
-        if limit:
-            return float(limit)
-    return math.inf
+def _request(pod: Object, container: Object) -> float:
+    """Returns the CPU request of a container, or the part of a pod-level request that the others leave."""
+    spec = pod["spec"]
+    if "cpu" not in pod_resources.declared(spec, "requests"):
+        return float(pod_resources.declared(container, "requests").get("cpu", 0))
+
+    left = pod_resources.requests(spec)["cpu"]
+    for other in long_running(spec):
+        if other["name"] != container["name"]:
+            left -= pod_resources.declared(other, "requests").get("cpu", 0)
+    return float(left)
 
 
-def _available_on_node(container: Object, used: float, free: float | None) -> float:
+def _available_on_node(request: float, used: float, free: float | None) -> float:
     if free is None:
         return math.inf
 
     # A container gets its request even on a busy node.
-    request = float(pod_resources.declared(container, "requests").get("cpu", 0))
     return max(used + max(free, 0), request, _ALWAYS_AVAILABLE)

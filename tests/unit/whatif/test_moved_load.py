@@ -16,6 +16,7 @@ from tests.unit.whatif.test_every_pod import READY, obj, owned, snapshot, web
 
 GI = 2**30
 WEB = "Deployment shop/web"
+SIDECAR = {"name": "proxy", "restartPolicy": "Always"}
 LIMITED = {"resources": {"requests": {"cpu": "500m"}, "limits": {"cpu": "1"}}}
 
 
@@ -164,3 +165,46 @@ def test_a_finding_stays_open_while_the_usage_varies_by_a_fifth():
 def test_a_higher_limit_ends_a_finding_at_once():
     higher = {"resources": {"limits": {"cpu": "1400m"}}}
     assert list(nights(cluster(0.8), cluster(0.8, container=higher))) == ["failed", "passed"]
+
+
+def added_pods(source, **spec):
+    return predict(with_autoscaler(source, **spec)).workloads[WEB].scale_up.pods
+
+
+@pytest.mark.parametrize(
+    ("cpu", "tolerance", "pods"), [(0.7, "500m", 0), (0.7, "0.3", 2), (0.52, "0", 1), (0.5, "0", 0)]
+)
+def test_an_autoscaler_can_have_its_own_tolerance(cpu, tolerance, pods):
+    behavior = {"scaleUp": {"tolerance": tolerance}}
+    assert added_pods(cluster(cpu), utilization=100, behavior=behavior) == pods
+
+
+@pytest.mark.parametrize(("cpu", "requests", "pods"), [(0.7, {}, 2), (0.45, {"cpu": "100m"}, 0)])
+def test_utilization_refers_to_the_pod_level_request(cpu, requests, pods):
+    source = cluster(
+        cpu, container={"resources": {"requests": requests}}, resources={"requests": {"cpu": "1"}}
+    )
+    assert added_pods(source, utilization=50) == pods
+
+
+def test_an_autoscaler_adds_nothing_if_a_sidecar_has_no_request():
+    assert added_pods(cluster(0.8, initContainers=[SIDECAR])) == 0
+
+
+def test_containers_share_a_pod_level_limit():
+    source = cluster(
+        0.35, container={}, initContainers=[SIDECAR], resources={"limits": {"cpu": "1"}}
+    )
+    for amounts in source.usage.containers.values():
+        amounts["proxy"] = amounts["app"]
+
+    assert predict(source).workloads[WEB].demand.share == pytest.approx(1.05)
+
+
+def test_the_limit_in_the_status_counts_during_a_resize():
+    source = cluster(0.4)
+    statuses = [{"name": "app", "resources": {"limits": {"cpu": "500m"}}}]
+    for pod in source["pods"]:
+        pod["status"] = pod["status"] | {"containerStatuses": statuses}
+
+    assert verdicts(source)[WEB] == "failed"
