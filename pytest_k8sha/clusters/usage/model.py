@@ -17,6 +17,9 @@ NODE_CPU = "node-cpu"
 NODE_MEMORY = "node-memory"
 NODE_DISK = "node-disk"
 """The used share of the fullest file system."""
+NODE_MEMORY_NOW = "node-memory-now"
+"""One sample, for a node that is too new to have a peak."""
+NODE_DISK_NOW = "node-disk-now"
 VOLUME = "volume"
 """Bytes, by ``NAMESPACE/CLAIM``."""
 VOLUME_SIZE = "volume-size"
@@ -27,6 +30,9 @@ ETCD = "etcd"
 
 BY_NODE = ("node", "instance")
 """The labels of a series, of which one identifies its node."""
+
+ABOVE_LIMIT = 1.05
+"""Usage cannot exceed its limit, so a peak above this share is from a time with another limit."""
 
 NO_SERVER = "no Prometheus is named"
 
@@ -53,6 +59,8 @@ class Peaks:
     days: int = 0
     unavailable: str = NO_SERVER
     """Why the server was not read; empty if it was."""
+    targets: tuple[Mapping[str, str], ...] = field(default=(), compare=False)
+    """The labels of each kubelet that reports now, which tell whose series these are. They are not stored."""
 
     @property
     def has_failed(self) -> bool:
@@ -60,8 +68,7 @@ class Peaks:
         return self.unavailable not in {"", NO_SERVER}
 
     def of_node(self, measure: str, node: Mapping[str, Any]) -> Days:
-        addresses = (node.get("status") or {}).get("addresses") or ()
-        for key in (node["metadata"]["name"], *(entry["address"] for entry in addresses)):
+        for key in node_keys(node):
             daily = self.daily(measure, key)
             if daily:
                 return daily
@@ -128,3 +135,21 @@ NOT_RECORDED = Usage.missing("the snapshot has no usage figures")
 def key_pattern(key: str) -> str:
     """Returns what the replicas of a container share: ``shop/api-*/app`` for ``shop/api-7d9f8b6c5-x2x4z/app``."""
     return _GENERATED.sub("-*", key)
+
+
+def node_keys(node: Mapping[str, Any]) -> list[str]:
+    """Returns the name and the addresses of a node. A series can have any of them."""
+    addresses = (node.get("status") or {}).get("addresses") or ()
+    return [node["metadata"]["name"], *(entry["address"] for entry in addresses)]
+
+
+def host_of(instance: str) -> str:
+    """Returns the value of an ``instance`` label without its port."""
+    return (instance.rpartition(":")[0] or instance).strip("[]")
+
+
+def within(daily: Days, limit: float) -> Days:
+    """Returns the peaks that are possible with this limit; empty if none is."""
+    highest = limit * ABOVE_LIMIT
+    possible = tuple(None if value is None or value > highest else value for value in daily)
+    return possible if any(value is not None for value in possible) else ()

@@ -6,10 +6,11 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.usage import control_plane, metrics_api
+from pytest_k8sha.clusters.usage import attribution, control_plane, metrics_api
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage, Peaks, Usage
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
 from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT
+from pytest_k8sha.core.errors import ApiError, RequestError
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.list_cache import Snapshot
@@ -42,7 +43,8 @@ def _read(lists: Snapshot, namespaces: Collection[str]) -> Usage:
 
     sample = metrics_api.sample(lists.client, namespaces)
     if source.peaks is None:
-        source.peaks = _read_peaks(MonitoringOptions.model_validate(source.options))
+        peaks = _read_peaks(MonitoringOptions.model_validate(source.options))
+        source.peaks = _of_cluster(peaks, lists)
     return replace(sample, peaks=source.peaks)
 
 
@@ -52,3 +54,20 @@ def _read_peaks(options: MonitoringOptions) -> Peaks:
         if peaks:
             return peaks
     return Peaks()
+
+
+def _of_cluster(peaks: Peaks, lists: Snapshot) -> Peaks:
+    if not peaks.series:
+        return peaks
+
+    try:
+        nodes = lists.list("v1", "Node")
+    except RequestError as error:
+        # A user with only Roles can never list nodes, and still gets the peaks of containers and claims.
+        if isinstance(error, ApiError) and error.status == 403:
+            return peaks
+        return Peaks(
+            unavailable=f"the series of Prometheus cannot be compared with the nodes: {error}"
+        )
+
+    return attribution.of_cluster(peaks, nodes)

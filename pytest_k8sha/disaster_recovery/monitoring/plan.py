@@ -164,4 +164,5 @@ def _problems(plan: MonitoringPlan, folder: Path, fleet: Collection[str]) -> Ite
             if server:
                 server.connect()
         except UsageError as error:
-            yield (*field, "token"), str(error)
+            is_about_token = server is not None and error.value == server.token
+            yield (*field, "token") if is_about_token else field, str(error)

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from operator import not_
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, Self, runtime_checkable
 from urllib.parse import urlsplit
 
-from pydantic import Field, field_validator
+from pydantic import Field, field_validator, model_validator
 
 from pytest_k8sha.core import http_request
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.http_auth import AuthSettings, HttpAuth
 from pytest_k8sha.core.plan_file import Part
 from pytest_k8sha.core.registry import ExtensionPoint
 
@@ -101,6 +102,14 @@ class MetricsClient(Protocol):
         expression for the metrics that may be missing."""
 
 
+@runtime_checkable
+class AuthenticatingClient(Protocol):
+    """A `MetricsClient` that also supports headers, basic authentication and SigV4."""
+
+    def with_auth(self, auth: HttpAuth) -> MetricsClient:
+        """Returns a client that uses ``auth`` for each request."""
+
+
 @dataclass(frozen=True)
 class MetricSource:
     """A monitoring system, which a file selects with ``system: NAME``.
@@ -143,12 +152,38 @@ class MetricsServer(Part):
     token: str = Field(
         default="", description="a bearer token, as env:VARIABLE or file:/ABSOLUTE/PATH"
     )
+    # Unless they are set, these are left out of records and digests, which so stay as in earlier releases.
+    username: str = Field(
+        default="", exclude_if=not_, description="the user for basic authentication"
+    )
+    password: str = Field(
+        default="",
+        exclude_if=not_,
+        description="its password, as env:VARIABLE or file:/ABSOLUTE/PATH",
+    )
+    headers: dict[str, str] = Field(
+        default={},
+        exclude_if=not_,
+        description="HTTP headers, such as X-Scope-OrgID; a value can be env:VARIABLE or file:/ABSOLUTE/PATH",
+    )
+    sigv4_region: str = Field(
+        default="",
+        alias="sigv4Region",
+        exclude_if=not_,
+        description="the AWS region for which requests are signed with SigV4",
+    )
+
+    def __hash__(self) -> int:
+        # The generated method would fail on the dictionary of headers.
+        return hash((self.url, self.system))
 
     @field_validator("url")
     @classmethod
     def _validate_url(cls, url: str) -> str:
         if "@" in url or "?" in url:
-            raise ValueError("the URL must have neither credentials nor parameters; use `token`")
+            raise ValueError(
+                "the URL must have neither credentials nor parameters; use `token`, or `username` and `password`"
+            )
 
         try:
             http_request.checked(url)
@@ -174,26 +209,35 @@ class MetricsServer(Part):
             raise ValueError("a token is a secret; write env:VARIABLE or file:/ABSOLUTE/PATH")
         return reference
 
+    @model_validator(mode="after")
+    def _validate_auth(self) -> Self:
+        problem = self._auth_settings().problem()
+        if problem:
+            raise ValueError(problem)
+        return self
+
+    def _auth_settings(self) -> AuthSettings:
+        return AuthSettings(
+            self.token, self.username, self.password, self.headers, self.sigv4_region
+        )
+
     @property
     def source(self) -> MetricSource:
         return next(source for source in METRIC_SOURCES if source.name == self.system)
 
     def connect(self) -> MetricsClient:
-        """Returns a client for this server, without sending a request. Raises `UsageError` if the token cannot be
+        """Returns a client for this server, without sending a request. Raises `UsageError` if a secret cannot be
         read."""
-        kind, _, name = self.token.partition(":")
-        try:
-            token = (
-                Path(name).read_text("ascii") if kind == "file" else os.environ.get(name, "")
-            ).strip()
-        except (OSError, UnicodeDecodeError):
-            token = ""
+        settings = self._auth_settings()
+        client = self.source.connect(self.url, settings.read_token())
+        auth = settings.read()
+        if auth == HttpAuth():
+            return client
 
-        # The token goes into an HTTP header, so it must be printable ASCII without spaces.
-        if self.token and not re.fullmatch(r"[!-~]+", token):
-            remedy = "put only the token in that variable or file"
+        if not isinstance(client, AuthenticatingClient):
             raise UsageError(
-                "the token is missing, unreadable or not one word", value=self.token, remedy=remedy
+                "this monitoring system supports only a token",
+                value=self.system,
+                remedy="remove `username`, `password`, `headers` and `sigv4Region`",
             )
-
-        return self.source.connect(self.url, token)
+        return client.with_auth(auth)

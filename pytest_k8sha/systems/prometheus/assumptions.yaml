@@ -52,6 +52,22 @@ assumed:
     is: kubefedcluster_total
     at: https://github.com/kubernetes-retired/kubefed/blob/v0.10.0/pkg/metrics/metrics.go
     says: a metric of KubeFed; none starts with `kubefed_`
+  metric_name_matchers:
+    is: __name__
+    at: https://github.com/GoogleCloudPlatform/prometheus-engine/issues/1601
+    says: Google Cloud Managed Service for Prometheus refuses a regular expression for this label
+  tenant_header:
+    is: X-Scope-OrgID
+    at: https://github.com/grafana/mimir/discussions/2239
+    says: without this header, Mimir by default responds with 401 and the text `no org id`
+  partial_response:
+    is: isPartial
+    at: https://docs.victoriametrics.com/cluster-victoriametrics/#cluster-availability
+    says: true in a successful response of VictoriaMetrics if a storage node did not answer
+  sigv4_service:
+    is: aps
+    at: https://github.com/prometheus/sigv4/blob/main/sigv4.go
+    says: the name of Amazon Managed Service for Prometheus in a signature
 not_judged:
 - whether the loaded expression of a rule is the one in its manifest
 - in manifests, whether a metric of any other exporter exists

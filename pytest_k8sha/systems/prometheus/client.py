@@ -1,18 +1,23 @@
-"""A `MetricsClient` for the HTTP API v1 of Prometheus, which Thanos serves too."""
+"""A `MetricsClient` for the HTTP API v1 of Prometheus, which Thanos, Mimir and VictoriaMetrics serve too."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 from typing import Any, TypeVar
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 import promql_parser as ast
 
+from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.core import clock, http_request
+from pytest_k8sha.core.http_auth import HttpAuth
+from pytest_k8sha.core.safety.redact import MASK, Redactor
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.extension import Inconclusive, redact_text
 from pytest_k8sha.faults.probes.metric_sources import (
     ClusterAges,
@@ -20,7 +25,7 @@ from pytest_k8sha.faults.probes.metric_sources import (
     MetricSample,
     MissingSeries,
 )
-from pytest_k8sha.systems.prometheus import promql
+from pytest_k8sha.systems.prometheus import promql, sigv4
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch
 
 T = TypeVar("T")
@@ -44,6 +49,17 @@ class Client:
     url: str
     token: str = field(default="", repr=False)
     complete: Mapping[str, str] = field(default_factory=dict)
+    auth: HttpAuth = field(default_factory=HttpAuth)
+    auth_keys: str = "`token`, `username` and `password`, `sigv4Region`, or `headers`"
+    """The settings that the remedy for a refused request names."""
+
+    def __post_init__(self) -> None:
+        region = self.auth.sigv4_region
+        self._signer = sigv4.Signer(region) if region else None
+
+    def with_auth(self, auth: HttpAuth) -> Client:
+        """Returns a client that uses ``auth`` for each request."""
+        return replace(self, auth=auth)
 
     def evaluate(self, query: str, *, time: float | None = None) -> list[MetricSample]:
         """Runs an instant query. Raises `Inconclusive` on a warning, because series may then be missing."""
@@ -156,36 +172,68 @@ class Client:
     ) -> tuple[T, list[str]]:
         """Sends a GET request to the API. Returns what ``read`` makes of the response's data, and the warnings."""
         url = f"{self.url}/api/v1/{path}"
-        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        # SigV4 needs %20 for a space.
+        target = f"{url}?{urlencode(parameters, quote_via=quote)}"
+        headers = self._headers(target)
         try:
             reply = http_request.ask(
-                "GET", f"{url}?{urlencode(parameters)}", timeout=TIMEOUT, headers=headers
+                "GET", target, timeout=TIMEOUT, headers=headers, proxy=proxy_of(url)
             )
         except http_request.FAILURES as error:
             raise Inconclusive(
                 f"{self.url} does not answer: {type(error).__name__} {error}"
             ) from error
 
+        is_refused = reply.status in {401, 403}
         try:
             body = json.loads(reply.body)
             if reply.status == 200 and body["status"] == "success":
-                # Some versions list hints about the query, such as the name of a counter, among the warnings.
-                warnings = [
-                    text[:300]
-                    for text in body.get("warnings") or []
-                    if not text.startswith("PromQL info")
-                ]
-                return read(body["data"]), warnings
+                return read(body["data"]), _warnings(body)
             problem = str(body["error"])
-            if self.token:  # a proxy may quote the token that it rejects
-                problem = problem.replace(self.token, "[redacted]")
-            problem = problem[:300]
         except (ValueError, LookupError, TypeError, AttributeError):
-            problem = "the response is not that of the Prometheus API"
+            # A gateway gives its reason as text, such as Mimir's "no org id".
+            problem = reply.text if is_refused else "the response is not that of the Prometheus API"
 
-        remedy = "set `token`" if reply.status in {401, 403} else None
+        reason = self._excerpt(problem, headers) or "the server gave no reason"
+        remedy = None
+        if is_refused:
+            remedy = f"set or correct {self.auth_keys}; Mimir needs the header X-Scope-OrgID"
+
         error_type = _NotServed if reply.status == 404 else Inconclusive
-        raise error_type(f"{url} returned {reply.status}: {problem}", remedy=remedy)
+        raise error_type(f"{url} returned {reply.status}: {reason}", remedy=remedy)
+
+    def _headers(self, url: str) -> dict[str, str]:
+        headers = dict(self.auth.headers)
+        if self.token:
+            headers["Authorization"] = f"Bearer {self.token}"
+        if self._signer:
+            return self._signer.signed(url, headers)
+        return headers
+
+    def _excerpt(self, text: str, headers: Mapping[str, str]) -> str:
+        """Returns the start of an error text without secrets. A server may quote the credentials that it rejects."""
+        candidates = (*map(headers.get, sigv4.SECRET_HEADERS), self.token, *self.auth.secrets)
+        secrets = [secret for secret in candidates if secret]
+
+        # The redactor finds encoded secrets, but ignores short ones.
+        text = Redactor(secrets).text(text)
+        for secret in secrets:
+            text = text.replace(secret, MASK)
+
+        if text.lstrip().startswith("<"):  # an HTML page
+            text = re.sub(r"<[^<>]*>", " ", text)
+        return one_line(text)[:300]
+
+
+def _warnings(body: Any) -> list[str]:
+    """Returns why a successful response may be incomplete."""
+    # Some versions list hints about the query, such as the name of a counter, among the warnings.
+    warnings = [
+        text[:300] for text in body.get("warnings") or [] if not text.startswith("PromQL info")
+    ]
+    if body.get("isPartial"):
+        warnings.append("a storage node of VictoriaMetrics did not answer (isPartial)")
+    return warnings
 
 
 def _samples(data: Any) -> list[MetricSample]:

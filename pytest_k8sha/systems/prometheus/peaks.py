@@ -6,6 +6,8 @@ Each query covers one day, and they are sent one after the other: the server may
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.usage import model
@@ -14,7 +16,6 @@ from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT, Query
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.extension import Inconclusive
-from pytest_k8sha.faults.probes.metric_sources import MetricsServer
 from pytest_k8sha.systems.prometheus.client import Client
 
 if TYPE_CHECKING:
@@ -26,6 +27,13 @@ TIME_BUDGET = 60.0
 
 _CONTAINER = ("namespace", "pod", "container")
 _CLAIM = ("namespace", "persistentvolumeclaim")
+_KUBELET_METRICS = ("container_memory_working_set_bytes", "kubelet_volume_stats_used_bytes")
+_OWN_LABELS = "namespace, pod, container, id, image, name, persistentvolumeclaim"
+"""The labels that the kubelet gives these metrics. The others describe the node or its cluster."""
+_AUTH_KEYS = (
+    "the cluster's keys prometheus_token, prometheus_username and prometheus_password, "
+    "prometheus_sigv4_region, or prometheus_headers"
+)
 _CONTAINERS = '{container!="",container!="POD",$labels}'
 _CPU = f"container_cpu_usage_seconds_total{_CONTAINERS}"
 # A container that is new or has restarted is left out for ten minutes, since a start takes all the CPU that it gets.
@@ -47,17 +55,28 @@ def _peak(metric: str, by: tuple[str, ...] = ()) -> Query:
     return Query(f"max_over_time({metric}{{$labels}}[1d])", by)
 
 
-def _limit(metric: str, by: tuple[str, ...] = ()) -> Query:
-    return Query(f"last_over_time({metric}{{$labels}}[1d])", by, has_trend=False)
+def _claim_size(metric: str) -> Query:
+    """The current size, or else the last one. There is none if claims with the same name differ in size."""
+    series = f"{metric}{{$labels}}"
+    claim = ", ".join(_CLAIM)
+    largest = f"max by ({claim}) ({series})"
+    smallest = f"min by ({claim}) ({series})"
+    last = f"max by ({claim}) (last_over_time({series}[1d]))"
+
+    # On some file systems, the size varies a little between scrapes.
+    expression = f"({largest} or {last}) unless ({largest} > 1.05 * {smallest})"
+    return Query(expression, _CLAIM, has_trend=False)
 
 
 # The expensive queries come last, so that their failure does not cost the others.
 QUERIES = {
     model.VOLUME: _peak("kubelet_volume_stats_used_bytes", _CLAIM),
-    model.VOLUME_SIZE: _limit("kubelet_volume_stats_capacity_bytes", _CLAIM),
+    model.VOLUME_SIZE: _claim_size("kubelet_volume_stats_capacity_bytes"),
     model.VOLUME_INODES: _peak("kubelet_volume_stats_inodes_used", _CLAIM),
-    model.VOLUME_INODES_SIZE: _limit("kubelet_volume_stats_inodes", _CLAIM),
+    model.VOLUME_INODES_SIZE: _claim_size("kubelet_volume_stats_inodes"),
     model.ETCD: _peak("apiserver_storage_size_bytes"),
+    model.NODE_DISK_NOW: Query(_DISK_SHARE, model.BY_NODE, has_trend=False),
+    model.NODE_MEMORY_NOW: Query(_NODE_MEMORY, model.BY_NODE, has_trend=False),
     model.NODE_DISK: Query(
         f"max_over_time(({_DISK_SHARE})[1d:5m])", model.BY_NODE, has_trend=False
     ),
@@ -81,6 +100,16 @@ _Day = dict[str, dict[str, float]]
 def read(options: MonitoringOptions) -> Peaks:
     """Returns what could be read. A failure on the last day is a reason; one on an earlier day shortens the period."""
     labels = _matchers(options.prometheus_labels or "")
+    try:
+        client = _connect(options)
+        targets = _targets(client, labels)
+    except K8shaError as error:
+        return Peaks(unavailable=_reason(error))
+
+    return replace(_read_days(client, labels), targets=targets)
+
+
+def _read_days(client: Client, labels: str) -> Peaks:
     now = clock.epoch()
     deadline = clock.Deadline(TIME_BUDGET)
     queries: dict[str, Query] = {}
@@ -90,7 +119,6 @@ def read(options: MonitoringOptions) -> Peaks:
 
     today: _Day = {}
     try:
-        client = _connect(options, labels)
         for measure, query in queries.items():
             today[measure] = _evaluate(client, query, labels, now)
     except K8shaError as error:
@@ -112,24 +140,33 @@ def read(options: MonitoringOptions) -> Peaks:
 
 
 def _reason(error: K8shaError) -> str:
-    # The client's remedy names the key of a monitoring plan.
-    return f"Prometheus cannot be read: {error}".replace("`token`", "the key prometheus_token")
+    return f"Prometheus cannot be read: {error}"
 
 
-def _connect(options: MonitoringOptions, labels: str) -> Client:
-    """Raises `Inconclusive` if the series are of several clusters, whose pods and claims can have the same names."""
-    server = MetricsServer.model_construct(
-        url=options.prometheus or "", token=options.prometheus_token or ""
+def _connect(options: MonitoringOptions) -> Client:
+    settings = options.auth_settings()
+    return Client(
+        options.prometheus or "", settings.read_token(), auth=settings.read(), auth_keys=_AUTH_KEYS
     )
-    client = server.connect()
-    assert isinstance(client, Client)  # noqa: S101 - Prometheus is the default system
 
-    names = "container_memory_working_set_bytes|kubelet_volume_stats_used_bytes"
-    clusters = client.evaluate(f'count by (cluster) ({{__name__=~"{names}",cluster!="",{labels}}})')
+
+def _targets(client: Client, labels: str) -> tuple[Mapping[str, str], ...]:
+    """Returns the labels of the kubelets that report now.
+
+    Raises `Inconclusive` if they name several clusters, whose pods and claims can have the same names.
+    """
+    # Google Cloud Managed Service for Prometheus refuses a regular expression for the name of a metric.
+    counts = [
+        f'count without ({_OWN_LABELS}) ({metric}{{namespace!="",{labels}}})'
+        for metric in _KUBELET_METRICS
+    ]
+    targets = tuple(sample.labels for sample in client.evaluate(" or ".join(counts)))
+
+    clusters = {target["cluster"] for target in targets if "cluster" in target}
     if len(clusters) > 1:
         problem = f"{client.url} has the series of {len(clusters)} clusters"
         raise Inconclusive(problem, remedy="add the key prometheus_labels=cluster=NAME")
-    return client
+    return targets
 
 
 def _matchers(labels: str) -> str:
@@ -152,7 +189,7 @@ def _evaluate(client: Client, query: Query, labels: str, time: float) -> dict[st
 
 def _node_key(node: str, instance: str) -> str:
     """Returns the name or address of a node. Without relabelling, a series has only ``ADDRESS:PORT``."""
-    return node or (instance.rpartition(":")[0] or instance).strip("[]")
+    return node or model.host_of(instance)
 
 
 def _with_earlier_pods_merged(day: _Day, today: _Day) -> _Day:

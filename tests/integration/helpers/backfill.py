@@ -1,4 +1,4 @@
-"""A real Prometheus that scrapes nothing, and has series of the past."""
+"""A real Prometheus or VictoriaMetrics that scrapes nothing, and has series of the past."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from pytest_k8sha.core import clock, processes
+from pytest_k8sha.core import clock, http_request, processes
 from tests.integration.helpers.monitoring_rig import Programs, program, responds
 
 STEP = 120
@@ -31,6 +31,29 @@ def prometheus(folder: Path, series: Series, days: int = 7) -> Iterator[str]:
 
         programs.start()
         programs.wait(lambda: responds(f"{programs.url}/-/ready"), "Prometheus is ready")
+        yield programs.url
+
+
+@contextmanager
+def victoria_metrics(folder: Path, series: Series, days: int = 7) -> Iterator[str]:
+    """Yields the URL."""
+    with ExitStack() as stack:
+        programs = Programs(folder / "victoria-metrics", folder, stack)
+        programs.commands["victoria-metrics"] = [
+            str(program("victoria-metrics", "victoria-metrics")),
+            f"-httpListenAddr={programs.addresses[0]}",
+            f"-storageDataPath={programs.folder / 'series'}",
+            "-search.disableCache",
+        ]
+        programs.start()
+        programs.wait(lambda: responds(f"{programs.url}/health"), "VictoriaMetrics is ready")
+
+        samples = "".join(_lines(series, days)).encode()
+        url = f"{programs.url}/api/v1/import/prometheus"
+        assert http_request.ask("POST", url, samples, timeout=60).status == 204
+
+        assert responds(f"{programs.url}/internal/force_flush")
+        programs.await_series(f'last_over_time({{__name__!=""}}[{days}d])', len(series))
         yield programs.url
 
 

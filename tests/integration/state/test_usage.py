@@ -62,7 +62,7 @@ NODE = 'cluster="a",instance="node-1:9100"'
 SERIES: backfill.Series = {
     f"kubelet_volume_stats_used_bytes{CLAIM}": lambda age: (64 - 4 * age) * GI,
     f"kubelet_volume_stats_capacity_bytes{CLAIM}": lambda _: 100 * GI,
-    'kubelet_volume_stats_used_bytes{cluster="b"}': lambda _: 1,
+    'kubelet_volume_stats_used_bytes{cluster="b",namespace="default"}': lambda _: 1,
     f"container_cpu_usage_seconds_total{API}": cpu_of_api,
     f"container_memory_working_set_bytes{API}": lambda age: GI if age < 4 else None,
     f"container_memory_working_set_bytes{OLD_API}": lambda age: 2 * GI if age > 4 else None,

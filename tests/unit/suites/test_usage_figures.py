@@ -286,3 +286,37 @@ def test_a_secret_in_the_options_is_refused_and_not_shown(keys: str) -> None:
     with pytest.raises(UsageError) as raised:
         from_options([f"prod=context,prometheus={keys}"], Registry())
     assert "hunter2" not in str(raised.value)
+
+
+def pod_with_shared_limits() -> Object:
+    result = pod(ports=LIMITS["ports"])
+    result["spec"]["resources"] = LIMITS["resources"]
+    result["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}]
+    return result
+
+
+@pytest.mark.parametrize(
+    ("each", "codes"), [(0.49, {"container-memory", "container-cpu"}), (0.4, set())]
+)
+def test_containers_share_a_pod_level_limit(each: float, codes: set[str]) -> None:
+    amounts = dict.fromkeys(("app", "proxy"), Amount(each, each * GI))
+    assert found([pod_with_shared_limits()], containers={("shop", "api-0"): amounts}) == codes
+
+
+def test_peaks_that_may_not_have_coincided_are_a_suggestion() -> None:
+    memory = {f"shop/api-0/{name}": (0.6 * GI,) for name in ("app", "proxy")}
+    peaks = Peaks({model.CONTAINER_MEMORY: memory}, 1, "")
+    assert found([pod_with_shared_limits()], peaks=peaks) == {"container-memory?"}
+
+
+@pytest.mark.parametrize(("in_force", "codes"), [("512Mi", {"container-memory"}), ("1Gi", set())])
+def test_the_limit_in_the_status_counts_during_a_resize(in_force: str, codes: set[str]) -> None:
+    resized = pod(**LIMITS)
+    resized["status"]["containerStatuses"] = [
+        {"name": "app", "resources": {"limits": {"memory": in_force}}}
+    ]
+    assert found([resized], containers=samples((0.1, 0.49))) == codes
+
+
+def test_a_peak_above_the_capacity_of_a_node_is_that_of_another_node() -> None:
+    assert not found([node()], peaks=Peaks({model.NODE_MEMORY: {"n0": (GI, 40 * GI)}}, 2, ""))

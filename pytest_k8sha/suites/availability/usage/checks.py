@@ -82,6 +82,9 @@ def check_containers(
     """Fails at 90 % of the limit, or of the node for a container without one, and if the trend reaches the limit within
     14 days. It needs the metrics API or a Prometheus.
 
+    A pod-level limit is compared with the sum of the pod's containers. If only the sum of their peaks is too high, the
+    finding is a suggestion. While a resize is pending, the limit in the pod's status counts.
+
     It includes the system namespaces, except those that a provider manages. Pods that run to completion are left out.
     """
     judge_measured(_scope(cluster, namespaces), CONTAINERS, usage_history, judge)

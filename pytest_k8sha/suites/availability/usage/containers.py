@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of, na
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
+from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.namespaces import is_system
 from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
@@ -23,14 +24,14 @@ if TYPE_CHECKING:
 CODES = ("container-memory", "container-cpu")
 
 _HEADROOM = 1.5
-_ABOVE_LIMIT = 1.05
-"""A container cannot exceed its limit, so a higher peak is from a time with another limit."""
+_WHOLE_POD = "spec.resources"
+"""In place of the name of a container, which cannot have a dot: all containers that share a pod-level limit."""
 _MOSTLY_CACHE = 0.5
 _MEASURES = {"memory": model.CONTAINER_MEMORY, "cpu": model.CONTAINER_CPU}
 
 
 class _Reading(NamedTuple):
-    """One resource of one container."""
+    """One resource of one container, or of a whole pod."""
 
     pod: Object
     used: float
@@ -38,6 +39,8 @@ class _Reading(NamedTuple):
     has_limit: bool
     """Otherwise ``limit`` is what its node can allocate."""
     daily: model.Days
+    sample: float = 0
+    """The current usage; 0 if it is unknown."""
 
     @property
     def share(self) -> float:
@@ -82,8 +85,45 @@ class _Containers:
             if not (memory and cpu):
                 unknown.append(name)
 
+        yield from self._of_whole_pods(ref, pods)
+
         if unknown:
             yield Gap(ref, f"a figure or a limit is missing for container {', '.join(unknown)}")
+
+    def _of_whole_pods(self, ref: ObjectRef, pods: list[Object]) -> Iterator[Figure]:
+        """Yields the figures for the pod-level limits that several containers share."""
+        for name, figure_of in (("memory", self._memory_figure), ("cpu", self._cpu_figure)):
+            totals = list(self._totals(pods, name))
+            if not totals:
+                continue
+
+            samples = [total._replace(used=total.sample, daily=()) for total in totals]
+            current = figure_of(ref, _WHOLE_POD, samples)
+            highest = figure_of(ref, _WHOLE_POD, totals)
+            if current.share >= current.threshold or not highest.daily:
+                yield current
+            else:
+                highest.mitigation = (
+                    "this is the sum of its containers' peaks, which may not have coincided"
+                )
+                yield highest
+
+    def _totals(self, pods: list[Object], name: str) -> Iterator[_Reading]:
+        for pod in pods:
+            limit = float(pod_resources.shared_limit(pod, name))
+            if not limit:
+                continue
+
+            containers = [(pod, container) for container in long_running(pod["spec"])]
+            parts = list(self._readings(containers, name))
+            if len(parts) < 2:  # the figure of the container says the same
+                continue
+
+            days = zip_longest(*(part.daily for part in parts))
+            daily = tuple(sum(filter(None, day)) or None for day in days)
+            sample = sum(part.sample for part in parts)
+            used = min(max([sample, *filter(None, daily)]), limit)
+            yield _Reading(pod, used, limit, has_limit=True, daily=daily, sample=sample)
 
     def _readings(self, replicas: list[tuple[Object, Object]], name: str) -> Iterator[_Reading]:
         for pod, container in replicas:
@@ -93,15 +133,17 @@ class _Containers:
 
             amounts = self._usage.containers.get((pod["metadata"]["namespace"], name_of(pod)), {})
             sample = amounts.get(container["name"])
+            current = 0.0
             if sample and not (name == "cpu" and _is_starting(pod, container["name"])):
-                values.append(getattr(sample, name))
+                current = getattr(sample, name)
+                values.append(current)
 
             if values and limit:
-                yield _Reading(pod, max(values), limit, has_limit, daily)
+                yield _Reading(pod, max(values), limit, has_limit, daily, current)
 
     def _limit(self, pod: Object, container: Object, name: str) -> tuple[float, bool]:
-        limit = resource(container.get("resources"), "limits", name)
-        limit = limit or resource(pod["spec"].get("resources"), "limits", name)
+        own = pod_resources.limit_in_force(pod, container, name)
+        limit = float(own or pod_resources.shared_limit(pod, name))
         of_node = resource(self._nodes.get(pod["spec"].get("nodeName")), "allocatable", name)
         if not limit or 0 < of_node < limit:
             return of_node, False
@@ -117,9 +159,7 @@ class _Containers:
         else:
             recorded = self._usage.peaks.daily(model.CONTAINER_CPU, key)
 
-        highest = limit * _ABOVE_LIMIT
-        daily = tuple(None if value is None or value > highest else value for value in recorded)
-        return daily if any(value is not None for value in daily) else ()
+        return model.within(recorded, limit)
 
     def _memory_figure(self, ref: ObjectRef, name: str, readings: list[_Reading]) -> Figure:
         """The fullest replica counts, since each is killed on its own."""
@@ -127,7 +167,7 @@ class _Containers:
         if worst.has_limit:
             bound = f"its memory limit of {size(worst.limit)}"
             remedy = (
-                f"raise the memory limit and request of container {name}, for example to "
+                f"raise the memory limit and request of {_holder(worst, name, 'memory')}, for example to "
                 f"{math.ceil(worst.limit * _HEADROOM / 2**20)}Mi, if its nodes and quota have room; "
                 "or find out why it needs so much"
             )
@@ -146,8 +186,8 @@ class _Containers:
             f"container-memory:{name}",
             worst.used,
             worst.limit,
-            f"container {name} uses {size(worst.used)} of {bound}",
-            remedy=remedy,
+            f"{_subject(name)} uses {size(worst.used)} of {bound}",
+            remedy=_resize_remedy(worst, name, "memory") or remedy,
             basis=f"peak of {self._usage.peak_period}" if worst.daily else SAMPLE,
             daily=worst.daily,
             has_fixed_limit=worst.has_limit,
@@ -164,9 +204,7 @@ class _Containers:
 
         if worst.has_limit:
             bound = f"its CPU limit of {cores(worst.limit)}"
-            remedy = (
-                f"raise the CPU limit of container {name}, or add replicas if they share the load"
-            )
+            remedy = f"raise the CPU limit of {_holder(worst, name, 'cpu')}, or add replicas if they share the load"
         else:
             bound = f"the {cores(worst.limit)} of CPU that its node has for all pods"
             remedy = "move it to larger nodes, or add replicas if they share the load"
@@ -182,8 +220,8 @@ class _Containers:
             f"container-cpu:{name}",
             used,
             worst.limit,
-            f"container {name} uses {cores(used)} of {bound}",
-            remedy=remedy,
+            f"{_subject(name)} uses {cores(used)} of {bound}",
+            remedy=_resize_remedy(worst, name, "cpu") or remedy,
             basis=f"5-minute peak of {self._usage.peak_period}" if worst.daily else SAMPLE,
             daily=worst.daily,
             has_fixed_limit=worst.has_limit,
@@ -203,9 +241,43 @@ class _Containers:
         return False
 
 
+def _subject(container: str) -> str:
+    return "the whole pod" if container == _WHOLE_POD else f"container {container}"
+
+
+def _holder(reading: _Reading, container: str, name: str) -> str:
+    """Says whose limit applies."""
+    if _limit_in_spec(reading.pod, container, name):
+        return f"container {container}"
+    return "the pod (spec.resources)"
+
+
+def _resize_remedy(reading: _Reading, container: str, name: str) -> str:
+    """Returns the remedy if the limit was already raised, but is not in force; else an empty string."""
+    pod = reading.pod
+    desired = _limit_in_spec(pod, container, name) or resource(
+        pod["spec"].get("resources"), "limits", name
+    )
+    if not reading.has_limit or desired <= reading.limit:
+        return ""
+
+    return (
+        f"the resize of pod {name_of(pod)} to a higher limit is not complete, and its conditions say why; "
+        "make room on its node, or replace it with a pod that has the higher limit"
+    )
+
+
+def _limit_in_spec(pod: Object, container: str, name: str) -> float:
+    for candidate in long_running(pod["spec"]):
+        if candidate["name"] == container:
+            return resource(candidate.get("resources"), "limits", name)
+    return 0
+
+
 def _is_starting(pod: Object, container: str) -> bool:
     """Whether its startup probe has not succeeded yet. A start takes all the CPU that it gets."""
-    for status in container_statuses(pod):
+    sidecars = value_at(pod, "status.initContainerStatuses") or []
+    for status in (*container_statuses(pod), *sidecars):
         if status["name"] == container:
             return status.get("started") is False and not status.get("ready")
     return False

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import name_of, owner_of
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
+from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.unmanaged_pods import runs_to_completion
-from pytest_k8sha.rules.workloads.workload import long_running
 from pytest_k8sha.suites.availability.usage.scope import NAME_PROMETHEUS, Scope, resource
 
 if TYPE_CHECKING:
@@ -69,15 +69,18 @@ def _fullest_first(
 
 
 def _figure(scope: Scope, pool: ObjectRef, node: Object, name: str) -> Figure | None:
-    daily = scope.usage.peaks.of_node(_MEASURES[name], node)
-    values = [value for value in daily if value is not None]
+    # The usage of a node includes its daemons, so on a healthy node it can exceed what is allocatable.
+    allocatable = resource(node.get("status"), "allocatable", name)
+    limit = resource(node.get("status"), "capacity", name) or allocatable
+
+    peaks = scope.usage.peaks
+    daily = model.within(peaks.of_node(_MEASURES[name], node), limit)
+    current = peaks.of_node(model.NODE_MEMORY_NOW, node) if name == "memory" else ()
+    values = [value for value in daily or current if value is not None]
     sample = scope.usage.nodes.get(name_of(node))
     if sample:
         values.append(getattr(sample, name))
 
-    # The usage of a node includes its daemons, so on a healthy node it can exceed what is allocatable.
-    allocatable = resource(node.get("status"), "allocatable", name)
-    limit = resource(node.get("status"), "capacity", name) or allocatable
     if not (values and limit):
         return None
 
@@ -118,8 +121,7 @@ def _largest_excess(scope: Scope, node: Object, name: str) -> str:
     """Returns a clause that names the pod which uses the most beyond its request; empty if none does."""
     excesses = {}
     for pod in scope.pods_on(node):
-        containers = long_running(pod["spec"])
-        requested = sum(resource(c.get("resources"), "requests", name) for c in containers)
+        requested = float(pod_resources.requests(pod["spec"]).get(name, 0))
         key = f"{pod['metadata']['namespace']}/{name_of(pod)}"
         excesses[key] = _used_by(scope, pod, name) - requested
 
@@ -150,14 +152,15 @@ def disks(scope: Scope) -> Iterator[Observation]:
     for pool, nodes in scope.pools.items():
         shares = []
         for node in nodes:
-            share = next(iter(peaks.of_node(model.NODE_DISK, node)), None)
+            daily = peaks.of_node(model.NODE_DISK, node)
+            share = next(iter(daily or peaks.of_node(model.NODE_DISK_NOW, node)), None)
             if share is not None:
-                shares.append((share, name_of(node)))
+                shares.append((share, name_of(node), "peak of 24 hours" if daily else SAMPLE))
         if not shares:
             yield Gap(pool, "Prometheus has no series of its disks")
             continue
 
-        share, name = max(shares)
+        share, name, basis = max(shares)
         yield Figure(
             pool,
             "node-disk",
@@ -166,7 +169,7 @@ def disks(scope: Scope) -> Iterator[Observation]:
             f"the fullest disk is that of node {name}",
             remedy="give the nodes larger disks, or find the pods whose logs, emptyDir volumes or images fill them",
             threshold=_DISK_THRESHOLD,
-            basis="peak of 24 hours",
+            basis=basis,
             forecast=False,  # images pile up steadily, until the kubelet removes them
         )
 

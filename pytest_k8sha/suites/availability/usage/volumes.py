@@ -41,10 +41,27 @@ def figures(scope: Scope) -> Iterator[Observation]:
             continue
 
         ref = ObjectRef.of(claim)
+        doubt = _doubt(ref, peaks)
+        if doubt:
+            yield Gap(ref, doubt)
+            continue
+
         measured = list(_of_claim(ref, peaks))
         yield from measured
         if not measured:
             yield Gap(ref, "it is not mounted, or its driver reports no usage")
+
+
+def _doubt(ref: ObjectRef, peaks: model.Peaks) -> str:
+    """Returns why the figures may be those of another claim with the same name; empty if nothing suggests that."""
+    key = f"{ref.namespace}/{ref.name}"
+    if peaks.latest(model.VOLUME, key) is None or peaks.latest(model.VOLUME_SIZE, key) is not None:
+        return ""
+
+    return (
+        "Prometheus has no size for it, or several; remedy: if the server has several clusters, "
+        "select this one with the key prometheus_labels=NAME=VALUE"
+    )
 
 
 def _of_claim(ref: ObjectRef, peaks: model.Peaks) -> Iterator[Figure]:
