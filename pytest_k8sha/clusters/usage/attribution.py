@@ -53,7 +53,7 @@ def _other_clusters(targets: Sequence[_Target], nodes: Sequence[Object]) -> str:
 
     selector = _cluster_labels(own, foreign, nodes)
     if selector:
-        return f"{problem}; remedy: select this cluster with the key prometheus_labels={selector}"
+        return f"{problem}; remedy: set or extend the key prometheus_labels={selector}"
 
     # The series of a deleted node count as current for five more minutes.
     if len(names) < len(set(map(_node_of, own))):

@@ -320,3 +320,9 @@ def test_the_limit_in_the_status_counts_during_a_resize(in_force: str, codes: se
 
 def test_a_peak_above_the_capacity_of_a_node_is_that_of_another_node() -> None:
     assert not found([node()], peaks=Peaks({model.NODE_MEMORY: {"n0": (GI, 40 * GI)}}, 2, ""))
+
+
+def test_a_claim_is_not_judged_by_the_peak_of_a_larger_one_that_it_replaced() -> None:
+    series = {model.VOLUME: {"shop/data": (400,)}, model.VOLUME_SIZE: {"shop/data": (100,)}}
+    judge = judged([obj("PersistentVolumeClaim", "data")], Usage(peaks=Peaks(series, 1, "")))
+    assert judge.conclude()[0] == "not evaluated"

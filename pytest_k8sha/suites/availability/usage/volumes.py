@@ -55,13 +55,19 @@ def figures(scope: Scope) -> Iterator[Observation]:
 def _doubt(ref: ObjectRef, peaks: model.Peaks) -> str:
     """Returns why the figures may be those of another claim with the same name; empty if nothing suggests that."""
     key = f"{ref.namespace}/{ref.name}"
-    if peaks.latest(model.VOLUME, key) is None or peaks.latest(model.VOLUME_SIZE, key) is not None:
+    used = peaks.latest(model.VOLUME, key)
+    limit = peaks.latest(model.VOLUME_SIZE, key)
+    if used is None:
         return ""
 
-    return (
-        "Prometheus has no size for it, or several; remedy: if the server has several clusters, "
-        "select this one with the key prometheus_labels=NAME=VALUE"
-    )
+    if limit is None:
+        return (
+            "Prometheus has no size for it, or several; remedy: if the server has several clusters, "
+            "select this one with the key prometheus_labels=NAME=VALUE"
+        )
+    if limit and used > limit * model.ABOVE_LIMIT:
+        return "its peak of 24 hours exceeds its size, so it may be that of an earlier claim with this name"
+    return ""
 
 
 def _of_claim(ref: ObjectRef, peaks: model.Peaks) -> Iterator[Figure]:
