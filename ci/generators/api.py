@@ -57,8 +57,9 @@ As in Django, the offered API is what this reference lists. Later releases keep 
 - the [check ids](checks.md), and the [cause codes](writing-checks.md) of findings;
 - the file formats: those that [`k8sha schema`](options.md#k8sha-schema) describes, and the files that a run stores.
 
-All other module paths and all message texts are private, and can change in any release. What earlier releases let you
-import keeps working; see [upgrading](upgrading.md).
+All other module paths and all message texts are private, and can change in any release. A name that was added after
+commit 89964010 is public only if this reference has it, even without a leading underscore. What the releases up to that
+commit let you import keeps working; see [upgrading](upgrading.md).
 
 `ci/docs` generates this page from the code.
 """

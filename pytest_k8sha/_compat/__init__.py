@@ -4,7 +4,7 @@ If you move or rename something, add a row to its table. The names in the tables
 
 - `modules`: modules and packages.
 - `names`: functions, classes and constants. ``imported_names.json`` has those that a module only imported.
-- `members`: methods and properties.
+- `members`: methods and properties, and functions whose signature has changed.
 - `parameters`: keyword arguments.
 
 `finder` applies the first table when a program imports a module, and the others after each module has run. No other

@@ -205,6 +205,39 @@ def runs_in(self: Any, container: Any) -> Any:
     return _current("rules.workloads.singletons").runs_in(self, container)
 
 
+def rule_with_scope(rule: Any, applied: Any, scope: Any) -> Any:
+    return rule(_current("rules.lint.whole_set").WholeSet(applied, scope))
+
+
+def rule_with_substitutions(rule: Any, applied: Any, substituted: Any) -> Any:
+    """The rule does not read the scope."""
+    return rule(_current("rules.lint.whole_set").WholeSet(applied, None, substituted))
+
+
+def patch_rehearsal(init: Any, self: Any, cluster: Any, journal: Any, earlier: Any = None) -> None:
+    # The current signature has two parameters too.
+    if not isinstance(journal, _current("core.safety.journal").Journal):
+        init(self, cluster, journal)
+        return
+
+    warn(
+        "this signature of PatchRehearsal.__init__", "PatchRehearsal.__init__(cluster, rehearsals)"
+    )
+    reader = _current("clusters.providers.twin.reader")
+    snapshot = earlier.source.snapshot if earlier else reader.read(cluster.snapshot, cluster.name)
+    rehearsals = _current("whatif.rehearsals").Rehearsals(snapshot, journal, with_patches=True)
+    init(self, cluster, rehearsals)
+
+    def run(trials: Any, inspect: Any) -> Any:
+        """Removes the copy afterwards, because the caller does not know about it."""
+        try:
+            return type(self).run(self, trials, inspect)
+        finally:
+            rehearsals.stop()
+
+    self.run = run
+
+
 # The members of the lint rules' earlier results, and of their locations.
 finding_message = property(lambda finding: finding.seen)
 finding_effective_severity = property(lambda finding: finding.severity or finding.rule.severity)

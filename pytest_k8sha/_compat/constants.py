@@ -1,5 +1,6 @@
 """Constants of earlier releases that the package no longer uses. `pytest_k8sha._compat.names` refers to them."""
 
+import re
 from importlib import import_module
 
 MOST = 4 << 30
@@ -9,6 +10,7 @@ EVERYBODY = ("system:authenticated", "system:unauthenticated", "system:serviceac
 SIMULATED = "kwok.x-k8s.io/node"
 NO_NETWORK_POLICY = ("Staged", "MultiNetworkPolicy", "EgressNetworkPolicy")
 ELECTION = {"lease-duration": "15s", "renew-deadline": "10s", "retry-period": "2s"}
+PATCH = re.compile(r"(?:^|/)patches/|(?:^|[/_.-])patch(?:es)?(?:/|[_.-](?!.*/))[^/]*$")
 JITTER = 1.2
 ACROSS_NAMESPACES = ("missing-reference-grant", "route-not-allowed", "listener-set-not-allowed")
 PLAN_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 
@@ -22,3 +23,29 @@ def unmanaged_groups(inventory: Any) -> dict[str, list[Any]]:
     from pytest_k8sha.rules.workloads.unmanaged_pods import by_owner
 
     return {str(owner): pods for owner, pods in by_owner(inventory).items()}
+
+
+def defer() -> None:
+    """Does nothing, as it always did from Python 3.13. On earlier versions, it only made imports faster."""
+
+
+def lines(session: Any, record: Any) -> Iterator[dict[str, Any]]:
+    """Yields the line of the record for each cluster that has patches, and whose losses were rehearsed."""
+    from pytest_k8sha import reports
+    from pytest_k8sha.plugin.patch_rehearsal import rehearse
+
+    clusters: list[str] = []
+    for result in reports.load([record]).results:
+        if result.check.startswith("AVL-WIF-") and result.tables and result.cluster not in clusters:
+            clusters.append(result.cluster)
+
+    written: list[dict[str, Any]] = []
+    rehearse(session, record, clusters, written.append)
+    yield from written
+
+
+def listed(items: Any, limit: int) -> str:
+    """Returns a text such as ``a, b and 3 more``, with at most ``limit`` items."""
+    from pytest_k8sha.core import text
+
+    return text.listed(items, limit)

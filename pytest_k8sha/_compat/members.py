@@ -105,9 +105,26 @@ MEMBERS = {
     },
     "rules.workloads.model": {"Inventory.whereabouts": "domains_by_node"},
     "rules.workloads.webhooks": {"Hook.shuts_itself_out": "blocks_own_pods"},
+    "faults.calls.agent.calls": {
+        "Caller.__init__": "call_agent:caller_init",
+        "Caller.expired": "call_agent:caller_expired",
+        "Caller.hold": "call_agent:caller_hold",
+    },
+    "faults.calls.agent.http2": {
+        "frames": "call_agent:frames",
+        "window_update": "call_agent:window_update",
+    },
+    "rules.lint.containers.scripts": {"replaced_variables": ":rule_with_substitutions"},
+    "rules.lint.tenants.limits": {"refused_pods": ":rule_with_scope"},
+    "rules.lint.tenants.peers": {
+        "separate_selectors": ":rule_with_scope",
+        "service_ports": ":rule_with_scope",
+    },
+    "whatif.change.patches": {"PatchRehearsal.__init__": ":patch_rehearsal"},
 }
-"""By current module: each earlier member, and its current name or ``:NAME`` in `pytest_k8sha._compat.calls`. If the
-class still has the member, that function handles the calls that fit its earlier signature."""
+"""By current module: each earlier member, and its current name or an adapter. That is ``:NAME`` in
+`pytest_k8sha._compat.calls`, or ``MODULE:NAME`` in another module of this package. If the member or function still
+exists, the adapter handles the calls that fit its earlier signature."""
 
 
 def restore(module: ModuleType, name: str) -> None:
@@ -141,13 +158,13 @@ def _owner(module: ModuleType, path: str) -> tuple[Any, str]:
 
 def _restore_member(module: ModuleType, path: str, current: str) -> None:
     owner, member = _owner(module, path)
-    if not current.startswith(":"):
+    if ":" not in current:
         renamed = _deprecated(vars(owner)[current], path, f"{owner.__name__}.{current}")
         setattr(owner, member, renamed)
         return
 
-    calls = import_module("pytest_k8sha._compat.calls")
-    adapter_name = current.removeprefix(":")
+    adapter_module, _, adapter_name = current.partition(":")
+    calls = import_module(f"pytest_k8sha._compat.{adapter_module or 'calls'}")
     adapter = getattr(calls, adapter_name)
     if hasattr(owner, member):
         setattr(owner, member, _overloaded(getattr(owner, member), adapter, path))
@@ -280,7 +297,7 @@ def _overloaded(
 
         # If a call fits both signatures, only the adapter can tell whether it is an earlier one.
         if not _accepts(current_signature, *args, **kwargs):
-            parameters = ", ".join(list(current_signature.parameters)[1:])
+            parameters = ", ".join(name for name in current_signature.parameters if name != "self")
             warn(f"this signature of {path}", f"{path}({parameters})")
         return adapter(current, *args, **kwargs)
 

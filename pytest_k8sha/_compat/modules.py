@@ -58,6 +58,7 @@ PREFIXES = {
 """Packages and modules that moved with all that they contain. The longest prefix applies."""
 
 MODULES = {
+    "cli.dataclass_methods": "_compat.functions",
     "systems.comparison_constants": "_compat.system_constants",
     "systems.tenancy_constants": "_compat.system_constants",
     "systems.workload_constants": "_compat.system_constants",

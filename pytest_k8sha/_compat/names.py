@@ -1030,7 +1030,26 @@ NAMES = {
         "gateway_objects": "systems.gateway_api.route_apis:gateway_objects",
     },
     "rules.workloads.namespaces": {"SYSTEM": "_compat.constants:SYSTEM_NAMESPACES"},
+    "faults.calls.agent.calls": {"POLL": "_compat.call_agent:POLL"},
+    "faults.calls.agent.connection": {
+        "Connection": "_compat.call_agent:Connection",
+        "Stream": "faults.calls.agent.peer:Socket",
+    },
+    "faults.calls.agent.http2": {
+        "cancel": "_compat.call_agent:cancel",
+        "error": "_compat.call_agent:error",
+    },
+    "faults.calls.findings": {"REMEDIES": "faults.calls.problems:REMEDIES"},
+    "faults.calls.search": {
+        "HTTP": "faults.calls.runs:HTTP",
+        "NotReady": "faults.calls.runs:NotReady",
+    },
+    "plugin.fault_search": {"SECTION": "plugin.item_state:SEARCH_SECTION"},
+    "plugin.patch_rehearsal": {"lines": "_compat.functions:lines"},
+    "rules.lint.constraints": {"PATCH": "_compat.constants:PATCH"},
+    "suites.availability.rehearsed_losses": {"LAST_SWEEP": "_compat.last_sweep:LAST_SWEEP"},
     "rules.workloads.results": {
+        "listed": "_compat.functions:listed",
         "RuleResult": "_compat.results:RuleResult",
         "report": "_compat.results:report",
     },

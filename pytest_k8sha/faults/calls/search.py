@@ -31,7 +31,7 @@ _OWN_DATA = "let the invariant compare only what one run of the test adds, such 
 
 class Runner(Protocol):
     def progress(self, text: str, /) -> None:
-        """Announces a long wait."""
+        """Announces a long wait. A runner may leave this method out."""
 
     def run(self, faults: Faults) -> Run:
         """Runs the test with the faults, and undoes them."""
@@ -307,9 +307,8 @@ class Search:
         return True
 
     def _await_healthy(self) -> bool:
-        self.runner.progress(
-            f"waiting up to {self.recover_within:g} s for the application to recover"
-        )
+        progress = getattr(self.runner, "progress", self.progress)
+        progress(f"waiting up to {self.recover_within:g} s for the application to recover")
         deadline = clock.Deadline(self.recover_within)
         while not deadline.passed:
             clock.pause(min(RECOVERY_POLL, deadline.left))

@@ -8,7 +8,7 @@ import pytest
 
 collect_ignore = ["programs"]
 
-RELEASES = ("b78736c", "04b5516", "baba65ff")
+RELEASES = ("b78736c", "04b5516", "baba65ff", "bfd37659", "89964010")
 
 
 @pytest.fixture(scope="session", params=RELEASES)

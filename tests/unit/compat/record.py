@@ -1,12 +1,16 @@
 """Records the public surface of a release, for `test_surface.py` and `test_names.py`.
 
-    python tests/unit/compat/record.py CHECKOUT tests/unit/compat/releases/COMMIT.json.gz
+    python tests/unit/compat/record.py [--all-names] CHECKOUT tests/unit/compat/releases/COMMIT.json.gz
 
 CHECKOUT is a folder with the files of that release. Read a listing with ``zless``: it has one line for each name.
+
+It records the names of the API reference. The releases up to 89964010 offered every name without an underscore, and
+were recorded with ``--all-names``.
 """
 
 from __future__ import annotations
 
+import argparse
 import ast
 import gzip
 import json
@@ -21,6 +25,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 SCOPES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+NOT_OFFERED = {"__main__", "_moved", "_compat"}
 
 
 def defined(body):
@@ -42,10 +47,10 @@ def defined(body):
 
 
 def modules(checkout):
-    """Each module of the package with its file. The tables of `_moved` are not an interface."""
+    """Each module of the package with its file. The tables of earlier names are not an interface."""
     for path in sorted((checkout / "pytest_k8sha").rglob("*.py")):
         parts = path.relative_to(checkout).with_suffix("").parts
-        if all(part.isidentifier() for part in parts) and not {"__main__", "_moved"} & {*parts}:
+        if all(part.isidentifier() for part in parts) and not NOT_OFFERED & {*parts}:
             yield ".".join(parts).removesuffix(".__init__"), path
 
 
@@ -88,14 +93,14 @@ def aliases(checkout):
     )
 
 
-def names(checkout, surface):
-    """The names of the API reference. A release without one offered every name without an underscore."""
-    reference = checkout / "docs" / "api.md"
-    if reference.exists():
-        return {
-            path: surface.describe(surface.resolve(path))
-            for path in sorted(set(imported(reference)))
-        }
+def reference_names(checkout, surface):
+    """The names of the API reference."""
+    paths = sorted(set(imported(checkout / "docs" / "api.md")))
+    return {path: surface.describe(surface.resolve(path)) for path in paths}
+
+
+def all_names(checkout, surface):
+    """Every name without an underscore."""
     listing = {}
     for name, path in modules(checkout):
         module = import_module(name)
@@ -174,11 +179,20 @@ def write(release, path):
     path.write_bytes(gzip.compress(text.encode(), mtime=0))
 
 
-def main(checkout, output):
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("checkout", type=Path)
+    parser.add_argument("output", type=Path)
+    parser.add_argument("--all-names", action="store_true")
+    arguments = parser.parse_args()
+
+    checkout = arguments.checkout.resolve()
     sys.path.insert(0, str(checkout))
     surface = import_module("surface")
-    write({"names": names(checkout, surface), **interfaces(checkout, surface)}, output)
+
+    names = all_names if arguments.all_names else reference_names
+    write({"names": names(checkout, surface), **interfaces(checkout, surface)}, arguments.output)
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve(), Path(sys.argv[2]))
+    main()

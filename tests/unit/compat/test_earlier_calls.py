@@ -12,6 +12,7 @@ from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
 from pytest_k8sha._compat import PACKAGE
 from pytest_k8sha._compat.parameters import PARAMETERS
@@ -231,3 +232,63 @@ def test_the_lint_functions_still_report_what_relations_now_declare():
     }
     found = codes(kubeadm, "kubeadm.k8s.io/v1beta3", "ClusterConfiguration", **fields)
     assert found >= {"even-etcd", "election-times"}
+
+
+POD_AND_POLICY = r"""
+apiVersion: v1
+kind: Namespace
+metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: restricted}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, namespace: shop}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers:
+      - {name: web, image: 'web:1', ports: [{containerPort: 8080}], command: [sh, -c, "DAY=1\necho ${DAY}"]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web, namespace: shop}
+spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: web, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: web}}
+  ingress:
+  - ports: [{port: 80}]
+    from: [{namespaceSelector: {matchLabels: {team: edge}}}, {podSelector: {matchLabels: {app: gate}}}]
+"""
+
+
+@pytest.mark.parametrize(
+    ("path", "parameter"),
+    [
+        ("containers.scripts:replaced_variables", "substituted"),
+        ("tenants.limits:refused_pods", "scope"),
+        ("tenants.peers:separate_selectors", "scope"),
+        ("tenants.peers:service_ports", "scope"),
+    ],
+)
+def test_a_lint_rule_takes_the_parts_of_its_set(path, parameter, tmp_path, monkeypatch):
+    """Each rule finds its one mistake in the manifests."""
+    rule = earlier(f"rules.lint.{path}")
+    findings = []
+
+    def call_as_before(whole_set):
+        paths = [manifest.path for manifest in whole_set.applied.manifests]
+        value = whole_set.scope if parameter == "scope" else paths
+        findings.extend(rule(applied=whole_set.applied, **{parameter: value}))
+        return []
+
+    monkeypatch.setattr("pytest_k8sha.rules.lint.rule_runner._SET_RULES", [call_as_before])
+    (tmp_path / "shop.yaml").write_text(POD_AND_POLICY)
+
+    CliRunner().invoke(earlier("cli.app:app"), ["lint", str(tmp_path)], catch_exceptions=False)
+
+    assert len(findings) == 1

@@ -41,6 +41,7 @@ OPTIONAL = {
     "RunningTest.check": "only a method of `Cluster` that came later passes `optional`",
     "RunningTest.break_calls": "only the method of `Cluster` with this name, which came with it, calls it",
     "RunningTest.observe_calls": "the same",
+    "Runner.progress": "without it, the search announces the wait itself",
 }
 """Members that a protocol of plugins got or changed later, as ``CLASS.member``, and why a plugin without them works."""
 
@@ -55,7 +56,8 @@ def refused(old, function, name, *, bound):
         ]
     new = surface.parameters(function, bound=bound)
     if earlier := getattr(called, "earlier_call", None):
-        accepted = surface.parameters(earlier)[2:]
+        # An adapter gets the current function first.
+        accepted = [text for text in surface.parameters(earlier)[1:] if text != "self"]
         if [text.partition("=")[0] for text in old] == [
             text.partition("=")[0] for text in accepted if text != "*"
         ]:

@@ -48,6 +48,10 @@ class Fault:
     is_active: bool = True
     """False once the fault was removed, or its hang has reached the limit."""
 
+    def __post_init__(self) -> None:
+        if self.action == "hang":
+            self.hangs = True
+
     @property
     def is_per_call(self) -> bool:
         """Whether the proxy must see each call. The other faults apply to all data of a connection."""

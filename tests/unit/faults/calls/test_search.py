@@ -39,9 +39,6 @@ class Application:
         self.restarted += callers
         self.state.clear()
 
-    def progress(self, text):
-        pass
-
     def pods(self, _):
         return range(self.replicas)
 
