@@ -148,3 +148,33 @@ def test_changes_count_from_where_the_branch_began(tmp_path):
     assert history.branch_point(tmp_path) == start
     assert history.branch_point(tmp_path, "HEAD") == head
     assert history.branch_point(tmp_path, "no-such-branch") == ""
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_kind_is_only_used_with_the_firewall_rules_of_the_rig(tmp_path, programs, code):
+    """The engine answers already, and the rig's script ends with ``code``."""
+    scripts = tmp_path / "clone" / "ci"
+    scripts.mkdir(parents=True)
+    for name in ("kind", "lib.sh"):
+        shutil.copy(ROOT / "ci" / name, scripts)
+    for name in ("docker", "kind"):
+        (programs / name).symlink_to(shutil.which("true"))
+
+    rig = tmp_path / "shared" / "rig" / "docker"
+    rig.parent.mkdir(parents=True)
+    rig.write_text(f"#!/bin/sh\necho adding rules\nexit {code}\n")
+    rig.chmod(0o755)
+
+    env = {"PATH": str(programs), "HOME": str(tmp_path)}
+    done = processes.run([scripts / "kind", "--prepare"], env=env, timeout=30, check=False)
+
+    assert (done.stdout, done.code) == ("adding rules\n", code)
+
+
+def test_a_user_without_a_name_is_named_after_the_uid():
+    """pytest refuses a temporary folder that another user of the same name has created."""
+    program = "import getpass, tests.conftest; print(getpass.getuser())"
+
+    done = processes.run([sys.executable, "-c", program], cwd=ROOT, env={"USER": ""}, timeout=60)
+
+    assert done.stdout.strip() == f"tester-{os.getuid()}"
