@@ -27,14 +27,21 @@ case "$1 $2" in
   "container inspect")
     shift 2; sep='['
     for name in "$@"; do
-      state=$(cat "$name"); form='%s{"Name": "/%s", "State": {"Status": "%s"}, "Config": {"Labels": {}}}'
-      printf "$form" "$sep" "$name" "${state:-running}"; sep=','
+      case $name in
+        *-external-load-balancer) role=external-load-balancer ;;
+        *control-plane*) role=control-plane ;;
+        *) role=worker ;;
+      esac
+      state=$(cat "$name")
+      form='%s{"Name": "/%s", "State": {"Status": "%s"}, "Config": {"Labels": {"io.x-k8s.kind.role": "%s"}}}'
+      printf "$form" "$sep" "$name" "${state:-running}" "$role"; sep=','
     done
     echo ']' ;;
   "rm -f") shift 3; for name in "$@"; do grep -qs "$name" stuck || rm -f "$name"; done ;;
   "kill "*) echo exited > "$2"; echo "did not receive an exit event" >&2; exit 1 ;;
   "images "*) echo v1.34.3; echo v1.34.10; echo v1.35.1 ;;
-  "volume ls") ;;
+  "start "*) echo running > "$2" ;;
+  "exec "* | "volume ls") ;;
   *) echo "unexpected: $*" >&2; exit 64 ;;
 esac
 exit 0

@@ -13,6 +13,14 @@ assumed:
     is: io.x-k8s.kind.role
     at: https://github.com/kubernetes-sigs/kind/blob/1961d77bbbb888587fef0824bfcaca85bc17fbc6/pkg/cluster/internal/providers/docker/constants.go
     says: the label with the role of a container, which distinguishes control plane nodes from workers and the load balancer
+  node_roles:
+    is: [control-plane, worker]
+    at: https://github.com/kubernetes-sigs/kind/blob/fed268827e21ca48a74c38215c316dd343364ef5/pkg/cluster/nodeutils/roles.go
+    says: only containers with these roles are nodes; several control plane nodes get an `external-load-balancer` too
+  kubelet_flags:
+    is: [node-ip, provider-id, node-labels]
+    at: https://github.com/kubernetes-sigs/kind/blob/fed268827e21ca48a74c38215c316dd343364ef5/pkg/cluster/internal/kubeadm/config.go
+    says: the kubelet flags in the InitConfiguration, which kind writes as v1beta3 before Kubernetes 1.36
   hostname:
     is: --hostname
     at: https://github.com/kubernetes-sigs/kind/blob/00b38e3bbfdd20ec214924967fcfa7b5b0f51373/pkg/cluster/internal/providers/docker/provision.go

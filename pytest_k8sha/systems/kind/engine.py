@@ -28,6 +28,7 @@ CHOICE = "KIND_EXPERIMENTAL_PROVIDER"
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 ROLE_LABEL = "io.x-k8s.kind.role"
 CONTROL_PLANE = "control-plane"
+_NODE_ROLES = (CONTROL_PLANE, "worker")
 
 _ID = re.compile("[0-9a-f]{64}")
 _QUERY_TIMEOUT = 20.0
@@ -112,6 +113,12 @@ class Engine:
 
     def nodes(self, cluster: str) -> list[NodeContainer]:
         """The node containers of a kind cluster in the order of their names, those that are stopped included."""
+        return [
+            container for container in self.containers(cluster) if container.role in _NODE_ROLES
+        ]
+
+    def containers(self, cluster: str) -> list[NodeContainer]:
+        """Like `nodes`, but with the load balancer that kind puts in front of several control plane nodes."""
         names = self.names(cluster)
         if not names:
             return []

@@ -209,8 +209,12 @@ class KindFaults:
         Raises `WaitTimeout` if the cluster does not recover.
         """
         started = [node.name for node in self._nodes() if not node.running]
+
+        # The kubelets need the load balancer too, if there is one.
+        for container in self._engine.containers(self._cluster):
+            self._up(container)
+
         for node in self._nodes():
-            self._up(node)
             self._inside.thaw_all(node.name)
             self._partitions.rejoin_all(node.name)
 
@@ -298,6 +302,8 @@ class KindFaults:
         command = (
             "kubectl",
             f"--kubeconfig={_ADMIN}",
+            # With several control plane nodes, the kubeconfig names their load balancer.
+            "--server=https://localhost:6443",
             "--request-timeout=5s",
             "get",
             "--raw",

@@ -433,3 +433,36 @@ def test_the_remedy_of_a_failed_start_is_that_of_its_cause(
 def test_a_version_names_the_node_image(version: str, tag: str) -> None:
     """A minor version is the newest patch that the engine has, else the first."""
     assert node_image.for_version(Engine("docker"), version) == f"kindest/node:{tag}"
+
+
+CONTROL_PLANES = ["ha.ha-control-plane", "ha.ha-control-plane2", "ha.ha-control-plane3"]
+LOAD_BALANCER = "ha.ha-external-load-balancer"
+
+
+@pytest.fixture
+def three_control_planes(fakes: Fakes) -> Fakes:
+    for name in (*CONTROL_PLANES, LOAD_BALANCER):
+        fakes.switch(name)
+    return fakes
+
+
+def test_the_load_balancer_is_no_node(three_control_planes: Fakes) -> None:
+    """The start waits for each node to be Ready, and images are copied to each."""
+    assert [node.name for node in Engine("docker").nodes("ha")] == CONTROL_PLANES
+
+
+def test_the_load_balancer_is_removed_with_its_cluster(three_control_planes: Fakes) -> None:
+    Engine("docker").remove("ha")
+
+    assert three_control_planes.containers == []
+
+
+def test_healing_starts_the_load_balancer_and_runs_nothing_in_it(
+    three_control_planes: Fakes,
+) -> None:
+    three_control_planes.switch(LOAD_BALANCER, "exited")
+
+    KindFaults(Engine("docker"), "ha").heal()
+
+    assert three_control_planes.calls("docker start") == [f"docker start {LOAD_BALANCER}"]
+    assert not any(LOAD_BALANCER in call for call in three_control_planes.calls("docker exec"))
