@@ -166,7 +166,11 @@ class Probe:
             yield mark
 
     def samples(self) -> list[Sample]:
-        """Returns all samples since the first success. Thread-safe."""
+        """Returns all samples since the first success. Those lost in a tunnel count as missed. Thread-safe."""
+        samples = self._recorded_samples()
+        return _as_missed(samples, self.target.lost_in_tunnel(samples))
+
+    def _recorded_samples(self) -> list[Sample]:
         if self._file is None:
             return []
 
@@ -179,11 +183,18 @@ class Probe:
         """Returns the analysis of the samples; inside the block, of those so far."""
         ordered = sorted(self.samples(), key=lambda s: s.k)
         target = self.target
+
+        # The service may have failed these requests too, so no objective can pass.
+        lost = target.lost_in_tunnel(self._recorded_samples())
+        broken = self._broken
+        if lost and not broken:
+            broken = f"{len(lost)} of the requests failed while the tunnel through the API server was slow or down"
+
         return Outage(
             ordered,
             tuple(self.faults),
             self.objective,
-            self._broken,
+            broken,
             self.began,
             relayed=target.relayed,
             unseen=target.unseen,
@@ -414,6 +425,23 @@ def availability(
         samples=path,
         journal=journal,
     )
+
+
+def _as_missed(samples: list[Sample], numbers: set[int]) -> list[Sample]:
+    """Returns the samples, of which those with these numbers count as neither a success nor a failure."""
+    if not numbers:
+        return samples
+
+    result = []
+    for sample in samples:
+        if sample.k in numbers:
+            detail = "the tunnel was slow or down"
+            result.append(
+                Sample(sample.k, sample.scheduled, 0.0, 0.0, Outcome.MISSED, detail=detail)
+            )
+        else:
+            result.append(sample)
+    return result
 
 
 def _latest_successes(samples: Sequence[Sample], since: float) -> tuple[list[Sample], float]:

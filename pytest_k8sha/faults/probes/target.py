@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, parse_qs, urlsplit
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.faults.probes.sample import Answer
+    from pytest_k8sha.faults.probes.sample import Answer, Sample
 
 NONCE = "{nonce}"
 """A placeholder for a value unique to each request, in the URL, the headers, ``send`` and ``expect``."""
@@ -91,6 +91,10 @@ class Target:
     def opened(self, rate: float) -> Iterator[dict[str, Any]]:  # noqa: ARG002 - a target may need to prepare for it
         """Yields the configuration for the probe's process. Anything created for it is removed after the block."""
         yield self.describe()
+
+    def lost_in_tunnel(self, samples: Sequence[Sample]) -> set[int]:  # noqa: ARG002 - this target has no tunnel
+        """Returns the numbers of the failed requests that a tunnel to the target may have lost."""
+        return set()
 
     def describe(self) -> dict[str, Any]:
         """Returns the target as plain data. Raises `UsageError` if it is invalid."""

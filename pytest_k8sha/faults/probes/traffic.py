@@ -3,6 +3,7 @@
 This machine sends requests to a Service's load balancer, or else to its node port on a node that the experiment does
 not affect. A Service with neither gets a temporary NodePort copy. So does a Service whose node port routes only to
 local pods, because the experiment might not affect those. The cluster's own rules choose the pod, as for any client.
+If this machine cannot reach that node, the requests pass a tunnel to it (`node_tunnel`).
 """
 
 from __future__ import annotations
@@ -16,8 +17,10 @@ from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, Usag
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement, RunningExperiment
 from pytest_k8sha.faults.probes.node_ports import address_of, leads_to_all, node_address, node_port
+from pytest_k8sha.faults.probes.node_tunnel import with_route
 from pytest_k8sha.faults.probes.objective import Objective
 from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads.service_frontends import PATH, RATE, TIMEOUT, ServiceFrontend
 
@@ -183,7 +186,7 @@ class Traffic:
             if address is None:
                 return f"{frontend} cannot be reached from this machine: no unaffected node has an address"
 
-            probed = target(frontend.at(*address))
+            probed = with_route(cluster, nodes, target(frontend.at(*address)))
             rate = frontend.rate
             timeout = frontend.timeout
             objective, _ = fitting(self._threshold.objective_text, rate, timeout)
@@ -203,7 +206,23 @@ class Traffic:
 
         if probe.objective is not None:
             probe.await_baseline()
+
+        if probed.relayed and self._may_be_denied(frontend, probe):
+            stack.close()
+            return (
+                "requests through the tunnel to a node timed out before the fault, possibly because a NetworkPolicy in "
+                f"namespace {frontend.namespace} does not admit that node"
+            )
         return probe
+
+    def _may_be_denied(self, frontend: ServiceFrontend, probe: Probe) -> bool:
+        """Whether a NetworkPolicy can explain the timeouts so far. The tunnel's requests come from its node, which
+        reaches its own pods despite any policy. So a closed Service looks like one with some dead pods."""
+        if not any(sample.outcome is Outcome.TIMEOUT for sample in probe.samples()):
+            return False
+
+        policies = self._cluster.resource("networking.k8s.io/v1", "NetworkPolicy")
+        return bool(policies.list(frontend.namespace))
 
 
 def target(front: ServiceFrontend) -> Target:

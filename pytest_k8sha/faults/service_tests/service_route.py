@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import socket
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.forward import Forward
 from pytest_k8sha.clusters.kube.normalize import built_in, group_of
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.clusters.kube.selectors import covers
@@ -26,6 +24,7 @@ from pytest_k8sha.faults.probes.node_ports import (
     node_port_service,
     temporary_service,
 )
+from pytest_k8sha.faults.probes.node_tunnel import is_reachable, tunnel_connector
 from pytest_k8sha.rules.workloads.inventory import KINDS
 from pytest_k8sha.rules.workloads.node_roles import is_control_plane
 
@@ -123,8 +122,9 @@ class ServiceRoute:
             address = self.cluster.provider.dial(
                 self.cluster.state, str(entrance([node])), node_port
             )
-            if tunnel or not _reachable(address):
-                address = HOST, stack.enter_context(self._tunnel(node_port)).port
+            if tunnel or not is_reachable(address):
+                connect = tunnel_connector(self.cluster, self.node, node_port)
+                address = HOST, stack.enter_context(PortForward(connect, timeout=0.0)).port
             yield address
 
     def explain_silence(self, *, is_grpc: bool = False) -> str:
@@ -142,29 +142,6 @@ class ServiceRoute:
                 'pass ca=FILE if the port uses TLS, or protocol="http" if it serves HTTP'
             )
         return "give a path that the service answers, and check the targetPort of the Service"
-
-    def _tunnel(self, node_port: int) -> PortForward:
-        """Returns a port-forward to a node port, through the kube-proxy pod. It shares the node's loopback interface,
-        where kube-proxy in iptables mode serves node ports
-        (https://kubernetes.io/docs/concepts/services-networking/service/#type-nodeport)."""
-        pods = self.cluster.resource("v1", "Pod").list(
-            "kube-system", fields=f"spec.nodeName={self.node}"
-        )
-        names = [
-            pod["metadata"]["name"]
-            for pod in pods
-            if pod["spec"].get("hostNetwork") and is_serving(pod)
-        ]
-        proxies = [name for name in names if name.startswith("kube-proxy")]
-        if not proxies:
-            problem = f"this machine cannot reach port {node_port} of node {self.node}, and no kube-proxy runs there"
-            raise Inconclusive(problem, remedy="give the URL that users request")
-
-        def connect() -> Forward:
-            return Forward(self.cluster.client, proxies[0], "kube-system", node_port, lanes=1)
-
-        connect().close()  # so a refusal by the API server is not counted as a service failure
-        return PortForward(connect, timeout=0.0)
 
     @contextmanager
     def _copy(self) -> Iterator[int]:
@@ -262,12 +239,3 @@ def _tcp_ports(service: Object) -> list[Object]:
         for entry in service["spec"].get("ports") or []
         if entry.get("protocol", "TCP") == "TCP"
     ]
-
-
-def _reachable(address: tuple[str, int]) -> bool:
-    """Whether this machine can reach an address. It cannot if the nodes run in a VM, as with Docker Desktop."""
-    try:
-        socket.create_connection(address, timeout=2.0).close()
-    except OSError as error:
-        return isinstance(error, ConnectionRefusedError)  # the node does not know the port yet
-    return True

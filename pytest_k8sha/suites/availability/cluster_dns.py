@@ -19,7 +19,9 @@ from pytest_k8sha.faults.probes import failure_domains, managed_control_plane
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.node_ports import node_address, node_port
+from pytest_k8sha.faults.probes.node_tunnel import unreachable_node
 from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules import permissions
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -215,21 +217,28 @@ def _spread_fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None
 def dns_probe(
     cluster: Cluster, server: NameServer, threshold: TrialThreshold, avoid: Collection[str] = ()
 ) -> Iterator[Probe]:
-    """Probes the cluster DNS through a node port on a node that is not in ``avoid``.
+    """Probes the cluster DNS through a node port on a node that is not in ``avoid``, or from a pod on such a node
+    if this machine has no route to it.
 
-    Raises `Inconclusive` when this machine cannot reach it.
+    Raises `Inconclusive` if neither is possible.
     """
     ports = [p for p in server.service["spec"]["ports"] if p.get("protocol") == "UDP"]
     if not ports:
         raise NotEvaluated(f"{server.subject} has no UDP port")
 
     with node_port(cluster, server.service, ports[0]) as port:
-        address = node_address(cluster, cluster.resource("v1", "Node").list(), avoid, port)
+        nodes = cluster.resource("v1", "Node").list()
+        address = node_address(cluster, nodes, avoid, port)
         if address is None:
             raise Inconclusive(f"{server.subject} cannot be reached from this machine")
 
-        host, host_port = address
-        target = Target(f"dns://{host}:{host_port}/{NAME}")
+        if unreachable_node(nodes, address):
+            # A port-forward carries no UDP.
+            url = _query_url(server.service["spec"]["clusterIP"], ports[0]["port"])
+            target = inside(cluster, url, node=_client_node(cluster, avoid))
+        else:
+            target = Target(_query_url(*address))
+
         with availability(
             target,
             rate=RATE,
@@ -239,6 +248,24 @@ def dns_probe(
         ) as probe:
             probe.await_baseline()
             yield probe
+
+
+def _query_url(address: str, port: int) -> str:
+    host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
+    return f"dns://{host}:{port}/{NAME}"
+
+
+def _client_node(cluster: Cluster, avoid: Collection[str]) -> str:
+    """Returns a node for the pod that sends the queries. Raises `Inconclusive` if all are in ``avoid``."""
+    # AVL-DNS-001 starts no pod.
+    from pytest_k8sha.rules.tenancy.network.probe_pods import usable_nodes
+
+    for usable in usable_nodes(cluster):
+        if usable.node not in avoid:
+            return usable.node
+
+    problem = "this machine cannot reach the nodes, and no unaffected node can run a pod that sends the queries"
+    raise Inconclusive(problem, remedy="add a worker node")
 
 
 @check(
@@ -256,7 +283,7 @@ def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
     """The check kills one DNS server pod without a grace period, while sending 50 queries a second
     from outside the cluster. The queries go through a temporary node port, which reaches the same
     pods through the same proxy rules. Each query is sent once, whereas the resolver in a pod tries
-    twice.
+    twice. If this machine cannot reach the nodes, a temporary pod sends the queries.
     """
     lose_pod(cluster, judge, demands["names"])
 

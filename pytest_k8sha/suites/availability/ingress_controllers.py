@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.faults.probes.node_ports import address_of
+from pytest_k8sha.faults.probes.node_tunnel import with_route
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.rules.workloads import route_apis
 from pytest_k8sha.rules.workloads.ingresses import INGRESS_CONTROLLERS, class_of, classes
@@ -171,11 +172,12 @@ def _request_target(
 
     path = annotations_of(ingress).get(PATH, path)
     target_host, target_port = address
-    return Target(
+    target = Target(
         f"{scheme}://{target_host}:{target_port}{path}",
         headers={"Host": host} if host else {},
         verify=False,
     )
+    return with_route(cluster, inventory.nodes, target)
 
 
 def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:

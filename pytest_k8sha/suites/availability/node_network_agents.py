@@ -23,6 +23,7 @@ from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.faults.probes.availability import Probe, availability
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.node_ports import node_address
+from pytest_k8sha.faults.probes.node_tunnel import unreachable_node
 from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.probes.pod_target import inside
 from pytest_k8sha.faults.probes.sample import Outcome
@@ -159,6 +160,37 @@ def _create_service(
     )
 
 
+def _echo_url(service: Object) -> str:
+    """Returns the URL at which a pod reaches the probe pod behind a Service."""
+    address = service["spec"]["clusterIP"]
+    host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
+    return f"http://{host}/echo?msg={NONCE}"
+
+
+def _other_nodes(cluster: Cluster, node: str) -> list[str]:
+    return [usable.node for usable in probe_pods.usable_nodes(cluster) if usable.node != node]
+
+
+def _has_route(node: Object, target_pod: ReachablePod) -> bool:
+    config = Target(target_pod.url).describe()
+    return not unreachable_node([node], (config["host"], config["port"]))
+
+
+def _from_another_node(
+    cluster: Cluster, namespace: str, node: str, target_pod: ReachablePod
+) -> Target:
+    """Returns a target that a pod on another node requests. Raises `Inconclusive` if there is no such node.
+
+    A tunnel to the node would end with its kube-proxy pod, and no NetworkPolicy applies to a node's own connections.
+    """
+    other_nodes = _other_nodes(cluster, node)
+    if not other_nodes:
+        problem = f"this machine cannot reach node {node}, and no other node can run a pod that connects to it"
+        raise Inconclusive(problem, remedy="add a worker node")
+
+    return inside(cluster, _echo_url(target_pod.service), namespace=namespace, node=other_nodes[-1])
+
+
 @contextmanager
 def _cross_node_probes(
     cluster: Cluster,
@@ -170,9 +202,7 @@ def _cross_node_probes(
 ) -> Iterator[dict[str, Probe]]:
     """Probes in both directions, through Services, between ``target_pod`` and a pod on another node. Reports the
     directions that cannot be probed."""
-    other_nodes = [
-        usable.node for usable in probe_pods.usable_nodes(cluster) if usable.node != node
-    ]
+    other_nodes = _other_nodes(cluster, node)
     remote_labels = {LABEL: nonce("far")}
     # Each direction: its subject, the Service to request, and the node and labels of the client pod.
     routes = list[tuple[str, Object, str, dict[str, str]]]()
@@ -199,9 +229,7 @@ def _cross_node_probes(
         probes = {}
         problem = ""
         for subject, service, node_name, labels in routes:
-            address = service["spec"]["clusterIP"]
-            host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
-            url = f"http://{host}/echo?msg={NONCE}"
+            url = _echo_url(service)
             try:
                 if not problem:  # the second probe targets the pod of the first
                     target = inside(
@@ -253,6 +281,8 @@ def check_network_agents(
       each on a new connection. This part is not evaluated if only one node can run pods. It is
       inconclusive if a pod did not start, or if the pods could not reach each other before the
       fault.
+    - If this machine cannot reach the node, as with Docker Desktop, a pod on another node tests the
+      policy, and the established connection is inconclusive.
     """
     check_agent_replacement(cluster, judge, namespace, demands["agents"])
 
@@ -263,17 +293,22 @@ def check_agent_replacement(
     """Kills all agents of one node at once (if the cluster can kill containers), then replaces them. The probe pods are
     created in the run's ``namespace``.
 
-    Raises `NotEvaluated` if no known agent runs, and `Inconclusive` if this machine cannot reach the node.
+    Raises `NotEvaluated` if no known agent runs, and `Inconclusive` if nothing can reach the node.
     """
     node, node_agents = choose(cluster)
     name = node["metadata"]["name"]
     rows = list[dict[str, str]]()
     with Measurement() as measurement:
         allowed, denied = measurement.enter_context(_target_pods(cluster, namespace, node))
-        new = measurement.add_probe(_probe(cluster, Target(allowed.url), threshold))
-        keep_alive = measurement.add_probe(
-            _probe(cluster, Target(allowed.url, held=True), threshold)
-        )
+        direct: list[Probe] = []
+        if _has_route(node, allowed):
+            denied_target = Target(denied.url)
+            for target in (Target(allowed.url), Target(allowed.url, held=True)):
+                probe = measurement.add_probe(_probe(cluster, target, threshold))
+                direct.append(probe)
+        else:
+            denied_target = _from_another_node(cluster, namespace, name, denied)
+
         cross_node = measurement.enter_context(
             _cross_node_probes(cluster, judge, namespace, name, allowed, threshold)
         )
@@ -281,7 +316,7 @@ def check_agent_replacement(
         # The pod is reachable at first, which is the positive control for the policy. No fault is marked on it.
         denied_probe = measurement.enter_context(
             availability(
-                denied.url, rate=RATE, timeout=DENIED_TIMEOUT, journal=cluster.guard.journal
+                denied_target, rate=RATE, timeout=DENIED_TIMEOUT, journal=cluster.guard.journal
             )
         )
         enforced_at = _deny_ingress(cluster, namespace, denied, denied_probe)
@@ -302,15 +337,29 @@ def check_agent_replacement(
 
     judge.table("agents that were taken away", rows)
     ref = ObjectRef("Node", name)
-    new.judge(judge, f"new connections to node {name}", name=str(ref), about=ref)
-    keep_alive.judge(
-        judge, f"a connection to node {name} that was there", name=f"{ref} (keep-alive)", about=ref
-    )
+    _judge_direct_connections(judge, name, direct)
     for subject, probe in cross_node.items():
         probe.judge(judge, subject, about=ref)
 
     policy = Subject(f"a NetworkPolicy on node {name}", ref)
     _judge_policy(judge, policy, denied_probe, enforced_at, removed_at, name=str(ref))
+
+
+def _judge_direct_connections(judge: Judge, node: str, probes: list[Probe]) -> None:
+    """Reports the new connections and the established one from this machine. Without a route, there are no probes."""
+    ref = ObjectRef("Node", node)
+    new_subject = f"new connections to node {node}"
+    established_subject = f"a connection to node {node} that was there"
+    if not probes:
+        no_route = "this machine cannot reach the node"
+        judge.skipped(new_subject, f"{no_route}, so only pods connected to it", about=ref)
+        reason = f"{no_route}, and a probe pod cannot keep a connection open: use a machine that can reach the nodes"
+        judge.inconclusive(established_subject, reason, about=ref)
+        return
+
+    new, keep_alive = probes
+    new.judge(judge, new_subject, name=str(ref), about=ref)
+    keep_alive.judge(judge, established_subject, name=f"{ref} (keep-alive)", about=ref)
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:

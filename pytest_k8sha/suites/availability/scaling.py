@@ -173,6 +173,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
 
     traffic.judge_open(judge)
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
+    tested = list(_with_full_load(judge, tested, traffic))
     ended = clock.now()
     scaled_up = [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
     longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
@@ -184,6 +185,18 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     _poll_until(cluster, scaled_up, has_fallen, longest)
     for autoscaler in tested:
         _judge(judge, autoscaler, threshold)
+
+
+def _with_full_load(judge: Judge, autoscalers: list[Scaled], traffic: Traffic) -> Iterator[Scaled]:
+    """Yields the autoscalers that got their load or scaled up anyway. Reports the others."""
+    problems = {str(frontend): probe.outage().broken for frontend, probe in traffic.probes}
+    for autoscaler in autoscalers:
+        problem = problems[str(autoscaler.front)]
+        if problem and autoscaler.risen.hi is None:
+            reason = f"it did not scale up, but its pods may not have got the full load: {problem}"
+            judge.inconclusive(autoscaler.scaler, reason)
+        else:
+            yield autoscaler
 
 
 def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
