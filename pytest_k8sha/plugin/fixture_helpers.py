@@ -49,12 +49,11 @@ def fresh_namespace(session: Session, cluster: Cluster, item: Any) -> Iterator[s
 
 
 def further_cluster(session: Session, beside: str) -> Iterator[Cluster]:
-    """Yields an additional local cluster for a cluster of the fleet, and deletes it afterwards."""
+    """Yields an additional, sealed local cluster for a cluster of the fleet, and deletes it afterwards."""
     name = nonce(f"{beside[:14]}-new")
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
-    state = provisioner.further(
-        session.folder, name, ClusterOrder.model_validate({"provider": "local", "nodes": 1})
-    )
+    order = ClusterOrder.model_validate({"provider": "local", "nodes": 1, "sealed": True})
+    state = provisioner.further(session.folder, name, order)
     provider = session.registry.get(state.provider)
     try:
         yield Cluster(state, provider, run=session.folder.run, private=session.folder.private)

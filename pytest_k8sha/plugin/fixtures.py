@@ -304,6 +304,8 @@ def private_folder(_k8sha: Session, cluster: Cluster) -> Path:
 def scratch(_k8sha: Session, cluster: Cluster) -> Iterator[Cluster]:
     """An empty local cluster to restore the contents of `cluster` into. It is deleted after the test.
 
+    It is sealed: its API server calls no webhook and no aggregated API.
+
     For example::
 
         def test_the_scratch_cluster_is_another_one(cluster, scratch):

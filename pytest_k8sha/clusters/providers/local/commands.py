@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.providers.local import kubeconfigs
+from pytest_k8sha.clusters.providers.local import egress, kubeconfigs
 from pytest_k8sha.clusters.providers.local.kubeconfigs import CLIENTS
 from pytest_k8sha.clusters.providers.local.layout import ETCD_SOCKET, Layout, Member
 from pytest_k8sha.core.processes import usable_cores
@@ -189,6 +189,8 @@ class _Writer:
             flags["audit-log-path"] = self._layout.audit(member.index)
             flags["audit-policy-file"] = self._config("audit-policy.json", self._audit_policy())
         flags |= _parse_flags(options.apiserver_args)
+        if options.sealed:
+            flags |= egress.api_server_flags(self._layout.config, flags)
 
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
         return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))

@@ -126,6 +126,10 @@ class LocalOptions(BaseModel):
         0, ge=0, le=256, description="GOMAXPROCS of each program; 0 means one for each core"
     )
     start_timeout: int = Field(120, ge=5, le=3600, description="startup timeout in seconds")
+    sealed: bool = Field(
+        default=False,
+        description="the API servers skip admission webhooks and connect only to etcd, as on a copy or after a restore",
+    )
 
     @property
     def version(self) -> str:

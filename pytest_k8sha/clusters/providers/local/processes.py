@@ -134,6 +134,7 @@ class Child:
             "component": self.component,
             "member": self.member,
             "state": state,
+            "argv": self.argv,
             "pid": pid,
             "created": created,
             "ends": self.ends,

@@ -12,6 +12,7 @@ Linux: elsewhere `k8sha recover` ends them). Commands arrive over a socket in th
     {"op": "cut" | "mend", "component": …, "member": …}                  what passes there (see `links`)
     {"op": "delay", "component": …, "member": …, "seconds": …}
     {"op": "flag", "component": …, "member": …, "name": …, "value": …}   replaces a flag for the next start
+    {"op": "restart", "component": …, "member": …, "flags": {…}}         sets flags now; a stopped program stays down
     {"op": "heal"}                            every program runs again, and everything passes
     {"op": "keep"}                            a cluster without an owner is made, and stays when its maker ends
     {"op": "down"}                            answered when every program is gone
@@ -367,6 +368,8 @@ class Supervisor:
                     prefix + order["value"] if text.startswith(prefix) else text
                     for text in child.argv
                 ]
+            case "restart":
+                await self._restart(self._find(order), order["flags"])
             case "cut":
                 self._proxies().cut(order["component"], order["member"])
             case "delay":
@@ -376,6 +379,17 @@ class Supervisor:
             case op:
                 raise UsageError("unknown command", value=op)
         return self._status()
+
+    async def _restart(self, child: Child, flags: dict[str, str]) -> None:
+        was_wanted = child.wanted
+        await child.end(0)
+        self._leave_out(child)
+
+        replaced = tuple(f"--{name}=" for name in flags)
+        child.argv = [text for text in child.argv if not text.startswith(replaced)]
+        child.argv += [f"--{name}={value}" for name, value in flags.items()]
+        if was_wanted:
+            child.start()
 
     def _proxies(self) -> Links:
         if self._links is None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
 from collections.abc import Callable, Iterator
@@ -35,18 +34,6 @@ ADMISSION_PLUGINS = {
     "runtimeclasses.node.k8s.io": "RuntimeClass",
 }
 """Each plugin is disabled if its objects could not be read, so that it does not report them as missing."""
-_NOWHERE = {
-    "proxyProtocol": "HTTPConnect",
-    "transport": {"uds": {"udsName": "/dev/null/no-egress-from-a-copy"}},
-}
-_EGRESS = {
-    "apiVersion": "apiserver.k8s.io/v1beta1",
-    "kind": "EgressSelectorConfiguration",
-    "egressSelections": [
-        {"name": name, "connection": _NOWHERE} for name in ("cluster", "controlplane")
-    ],
-}
-"""Routes the API server's connections to webhooks, aggregated APIs, nodes and pods to a socket that cannot exist."""
 # What the API server logs when it cannot decode an object in etcd.
 _UNDECODABLE = re.compile(
     r"failed to list [^\n]*(cannot unmarshal|quantities must|parsing time|illegal base64|no kind )[^;\n]*"
@@ -57,8 +44,6 @@ def start(
     request: Request, version: str, options: LocalOptions, *, etcd_only: bool = False
 ) -> ClusterState:
     """Creates a local cluster for a source whose API server has this ``gitVersion``."""
-    egress = request.place / "egress.json"
-    egress.write_text(json.dumps(_EGRESS))
     flags = (
         f"etcd-servers=unix://{ETCD_SOCKET}",
         *(f"etcd-{name}=" for name in ("cafile", "certfile", "keyfile")),
@@ -66,16 +51,8 @@ def start(
     isolation = {
         "kubernetes": options.kubernetes or versions.closest_installed(version),
         "etcd_args": (*options.etcd_args, f"max-request-bytes={2 * MAX_OBJECT_BYTES}"),
-        "admission_off": (
-            *options.admission_off,
-            "MutatingAdmissionWebhook",
-            "ValidatingAdmissionWebhook",
-        ),
-        "apiserver_args": (
-            *options.apiserver_args,
-            *flags,
-            f"egress-selector-config-file={egress}",
-        ),
+        "apiserver_args": (*options.apiserver_args, *flags),
+        "sealed": True,
     }
     return LocalProvider(etcd_only=etcd_only).create(
         replace(request, options=options.model_copy(update=isolation))

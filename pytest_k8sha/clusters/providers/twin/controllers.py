@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_ready, name_of, value_at
+from pytest_k8sha.clusters.providers.local.egress import VOLUME_CONTROLLERS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
 
@@ -15,8 +16,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
 
 _DISABLED = (
-    # Their volume plugins delete hostPath directories on this machine, and connect to storage systems.
-    *("persistentvolume-binder", "persistentvolume-expander", "attachdetach"),
+    *VOLUME_CONTROLLERS,
     # They act on time or on metrics.
     *("cronjob", "horizontalpodautoscaling", "ttl", "ttl-after-finished"),
     # They would fill or delete the emptied token Secrets.
