@@ -70,15 +70,19 @@ def restore() -> None:
 def restore_manifests(
     ctx: click.Context, path: Path, *, into: str, overwrite: bool, as_json: bool
 ) -> None:
-    """Apply the backup at PATH and compare every object. PATH is a folder, a tar or zip archive, or one YAML or
-    JSON file; - is the standard input.
+    """Apply the backup at PATH, compare every object, and wait until the applications are back. PATH is a folder, a
+    tar or zip archive, or one YAML or JSON file; - is the standard input.
 
-    Exit code 1 when an object is missing, different or unknown afterwards.
+    A local cluster is sealed first, so that it calls no webhook of the backup. On kind, the restored pods really run,
+    with their Secrets and with access to your network.
+
+    Exit code 1 when an object is missing, different or unknown afterwards, a claim is not bound, a workload lacks pods,
+    or a Service has no endpoint.
     """
-    from pytest_k8sha.core.model import Impact
+    from pytest_k8sha.core.model import Impact, Verdict
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-    from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+    from pytest_k8sha.disaster_recovery.backup.manifests import completeness, verification
     from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as apply
 
     backup = backups.read(path)
@@ -89,8 +93,7 @@ def restore_manifests(
         for name in _add_namespaces(backup, cluster):
             progress(f"creating namespace {name}, which is neither in the backup nor in {into}")
         result = apply(backup, cluster, overwrite=overwrite)
-        compared = completeness.compare(backup.objects, *backups.inventory(cluster))
-        compared.doubt(result.unanswered)
+        compared, outcome = verification.verify(backup, cluster, result)
 
     counts = {str(class_): compared.counts[class_] for class_ in completeness.Class}
     failures = {
@@ -99,13 +102,28 @@ def restore_manifests(
         if class_ in completeness.FAILING
     }
     failures |= {str(key): f"refused: {reason}" for key, reason in result.refused.items()}
+    notes = {str(key): f"changed: {note}" for key, note in result.adapted.notes.items()}
+    verdicts = dict.fromkeys(map(str, Verdict), 0)
+    for finding in outcome:
+        verdicts[str(finding.verdict)] += 1
+        if finding.is_passed:
+            continue
+
+        lines = notes if finding.verdict is Verdict.NOT_EVALUATED else failures
+        parts = [lines.get(finding.subject), f"{finding.verdict}: {finding.seen}", finding.remedy]
+        lines[finding.subject] = "; ".join(filter(None, parts))
+
     # The reasons are redacted, because the output may end up in a CI log.
     failures = {name: Redactor().text(reason) for name, reason in failures.items()}
+    notes = {name: Redactor().text(note) for name, note in notes.items()}
     if as_json:
-        console.dump({"applied": result.applied, "counts": counts, "failures": failures})
+        summary = {"applied": result.applied, "counts": counts, "outcome": verdicts}
+        console.dump({**summary, "failures": failures, "notes": notes})
     else:
         console.table(["class", "objects"], counts.items())
-        for name, reason in failures.items():
+        if outcome:
+            console.table(["outcome", "claims, workloads and Services"], verdicts.items())
+        for name, reason in (*notes.items(), *failures.items()):
             console.say(f"{name}: {reason}")
 
     ctx.exit(1 if failures else 0)

@@ -9,16 +9,18 @@ from hashlib import file_digest, sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as manifests
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness, selection, verification
+from pytest_k8sha.disaster_recovery.backup.manifests.restore import is_restorable
 from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as restore_manifests
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
+from pytest_k8sha.drills.restore_outcome import with_findings
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.outage import Fault
 
@@ -65,6 +67,7 @@ class _Backup:
     content: Any
     period: tuple[datetime, datetime] | None = None
     datastore: DatastoreBackup | None = None
+    from_local_cluster: bool = False
 
     @property
     def details(self) -> dict[str, object]:
@@ -102,7 +105,10 @@ class Backups:
             outcome = StepOutcome(f"{len(content.objects)} objects")
 
         backup = self._snapshots[snapshot.name] = _Backup(
-            content, (start, self._context.recorder.wall()), datastore
+            content,
+            (start, self._context.recorder.wall()),
+            datastore,
+            sealing.is_local(cluster.state),
         )
         return replace(outcome, details=backup.details)
 
@@ -120,7 +126,9 @@ class Backups:
             context.fault = context.fault or fault
 
         if backup.datastore is None:
-            outcome = _restore_manifests(cluster, backup.content, step.namespace)
+            # Between local clusters, the drill defines the nodes. Added ones would hide a standby that is too small.
+            simulate = not backup.from_local_cluster
+            outcome = _restore_manifests(cluster, backup.content, step.namespace, simulate=simulate)
         else:
             for experiment in context.experiments:
                 if experiment.cluster is cluster and experiment.order.spec.members:
@@ -174,13 +182,14 @@ class Backups:
         return age.at_least(0.0), "age of the backup at the fault"
 
 
-def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: str) -> StepOutcome:
-    """Restores the objects of one namespace, or of all, and compares the cluster with the backup."""
-    objects = {}
-    for key, obj in backup.objects.items():
-        its_namespace = key.name if key.kind == "Namespace" else key.namespace
-        if namespace in {"", its_namespace} and not normalize.skipped(obj):
-            objects[key] = obj
+def _restore_manifests(
+    cluster: Cluster, backup: manifests.Backup, namespace: str, *, simulate: bool
+) -> StepOutcome:
+    """Restores the objects of one namespace, or of all, compares them with the backup, and waits until they work."""
+    existing, _ = manifests.inventory(cluster)
+    objects = {key: obj for key, obj in backup.objects.items() if is_restorable(obj)}
+    if namespace:
+        objects = selection.of_namespace(objects, namespace, existing)
 
     if not objects:
         summary = f"the backup holds no object of {namespace or 'any namespace'}"
@@ -188,19 +197,21 @@ def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: st
 
     # The cluster outlives the drill, which removes the objects that carry its label.
     if cluster.guard.journal:
-        existing, _ = manifests.inventory(cluster)
         for key, obj in objects.items():
             if key not in existing:
                 objects[key] = cluster.guard.stamp(obj)
 
-    restored = restore_manifests(replace(backup, objects=objects), cluster)
-    comparison = completeness.compare(objects, *manifests.inventory(cluster))
-    comparison.doubt(restored.unanswered)
+    selected = replace(backup, objects=objects)
+    restored = restore_manifests(selected, cluster)
+    comparison, findings = verification.verify(selected, cluster, restored, simulate=simulate)
 
     counts = comparison.counts
     classes = completeness.Class
     summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
-    details = {str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)}
+    details: dict[str, Any] = {
+        str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)
+    }
+    details |= {str(key): note for key, note in restored.adapted.notes.items()}
 
     # The summary names only the first object that is not equal.
     for name in completeness.FAILING:
@@ -209,4 +220,4 @@ def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: st
             cause = restored.refused.get(key, reason)
             return StepOutcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
 
-    return StepOutcome(summary, details=details)
+    return with_findings(StepOutcome(summary, details=details), findings)

@@ -24,7 +24,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restore
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness, restore, verification
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, in_time
@@ -362,8 +362,15 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
 def check_restores(
     manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge
 ) -> None:
-    """The check restores the backup into an empty cluster, and compares each object with the backup.
+    """The check restores the backup into an empty, sealed cluster, and compares each object with the backup.
 
+    - Each claim must bind, the pods of each workload must be admitted and scheduled, their
+      ConfigMaps and Secrets must exist, and each Service that selects them must get an endpoint. A
+      workload needs as many pods as were ready at the time of the backup.
+    - The cluster gets simulated nodes with the labels and resources that the pods and their volumes
+      require. A pod that still fits on no node is inconclusive, unless its requirements contradict
+      each other. A known obstacle counts after 30 seconds without progress. Without one, the result
+      is inconclusive after 3 minutes.
     - Each object is *restored-equal*, *restored-different*, *missing*, *skipped-by-rule*, *extra*
       or *unknown*. Different, missing and unknown objects do not pass. An object is unknown if its
       request got no response, for example after a timeout, and the object does not exist
@@ -381,15 +388,17 @@ def check_restores(
 def restores(
     judge: Judge, inspection: BackupInspection, scratch: Cluster, objectives: Objectives
 ) -> None:
-    """Checks that a restore into an empty cluster finishes in time, and recreates every object unchanged."""
+    """Checks that a restore into an empty cluster finishes in time, recreates every object, and that they work."""
     timer = clock.Deadline(0)
     done = restore.restore(inspection.good, scratch)
     in_time(judge, Interval.exactly(timer.spent), objectives)
-    restored, unlisted = backups.inventory(scratch)
-    comparison = completeness.compare(inspection.good.objects, restored, unlisted)
-    comparison.doubt(done.unanswered)
+    comparison, outcome = verification.verify(inspection.good, scratch, done)
     remedy = "include the object's dependencies in the backup"
     for key, refusal in done.refused.items():
         judge.failed(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
 
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
+    judge.add(outcome)
+    changes = [{"object": str(key), "change": note} for key, note in done.adapted.notes.items()]
+    if changes:
+        judge.table("changed for the restore", changes)

@@ -6,8 +6,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome, read_state
 from pytest_k8sha.disaster_recovery.backup.plan import EtcdPlan
 from pytest_k8sha.drills.context import StepOutcome
+from pytest_k8sha.drills.restore_outcome import with_findings
 from pytest_k8sha.systems.etcd.gateway import Gateway
 from pytest_k8sha.systems.etcd.restore import new_snapshot, restorable, restore_members
 
@@ -51,9 +53,11 @@ class EtcdBackup:
                 f"etcd differs from the snapshot: {'; '.join(differences)}", Verdict.FAILED
             )
 
-        return StepOutcome(
+        summary = (
             f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot"
         )
+        findings = await_outcome(cluster, read_state(cluster).objects, simulate=False)
+        return with_findings(StepOutcome(summary), findings)
 
 
 DATASTORE_BACKUPS: list[DatastoreBackup] = [EtcdBackup()]

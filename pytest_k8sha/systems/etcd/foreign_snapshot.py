@@ -81,10 +81,6 @@ def as_in_snapshot(
 
 def obstacle(cluster: Cluster) -> str:
     """Returns why pods of the other cluster cannot run on this one, with the remedy. Empty if no reason is found."""
-    for event in cluster.resource("v1", "Event").list(fields="reason=FailedCreate"):
-        if "failed calling webhook" in (message := event.get("message", "")):
-            return f"a webhook of the snapshot has no server on simulated nodes ({message})"
-
     for pod in cluster.resource("v1", "Pod").list(fields="status.phase=Pending"):
         scheduled = condition(pod, "PodScheduled")
         if scheduled.get("reason") == "Unschedulable":

@@ -13,16 +13,20 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core import clock
+from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome, read_state
 from pytest_k8sha.disaster_recovery.backup.plan import BUMP, EtcdPlan
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
 from pytest_k8sha.extension import (
+    Finding,
     Inconclusive,
     K8shaError,
     Outcome,
     UsageError,
     WaitTimeout,
     eventually,
+    name_of,
     nonce,
 )
 from pytest_k8sha.faults.probes import canary, control_plane
@@ -117,6 +121,9 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = cluster.resource("v1", "Node").list() if foreign else []
+    if foreign and sealing.is_local(cluster.state):
+        # The snapshot's volumes cannot be changed before the controllers see them, so those do not run, as on a copy.
+        sealing.seal(cluster.state, volume_controllers=False)
 
     # List the API servers before the disaster, to notice any that does not come back.
     endpoints = control_plane.endpoints(cluster)
@@ -166,9 +173,7 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
         drill = Drill(restored_from, source, revision, digest, members, inject, loss, rto)
         drill.foreign = foreign
         drill.local_nodes = {node["metadata"]["name"] for node in nodes}
-        if foreign:
-            _replace_nodes(cluster, drill, nodes)
-
+        _record_outcome(cluster, drill, nodes)
         _record_state(cluster, drill, namespace, before, servers)
         if foreign and not drill.obstacle and (drill.missing or drill.unplaced):
             with _recording_error(drill, "the pods could not be read"):
@@ -269,6 +274,28 @@ def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -
             problem, remedy="if this is intended, set etcd.foreign: true in the restore plan"
         )
     return examined
+
+
+def _record_outcome(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:
+    """Replaces the nodes of a foreign snapshot, and records whether the claims and Services work."""
+    try:
+        # Read first, while the workloads still have their status from the snapshot. Diverged members never converge.
+        restored = {} if drill.apart else read_state(cluster).objects
+        if drill.foreign:
+            _replace_nodes(cluster, drill, local_nodes)
+            # A pod without a controller is deleted with its node.
+            restored = {key: obj for key, obj in restored.items() if key.kind != "Pod"}
+
+        findings = await_outcome(cluster, restored, simulate=drill.foreign)
+        if drill.foreign and not drill.obstacle:
+            drill.local_nodes = set(map(name_of, cluster.resource("v1", "Node").list()))
+    except K8shaError as error:
+        drill.outcome = [Finding.inconclusive("claims and Services", str(error))]
+        return
+
+    # `_await_workloads` judges the workloads, because it also knows those that the restore has lost.
+    kinds = {"PersistentVolumeClaim", "Service"}
+    drill.outcome = [f for f in findings if f.object and f.object.kind in kinds]
 
 
 def _replace_nodes(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:

@@ -309,10 +309,11 @@ def agreeing(judge: Judge, drill: Drill) -> None:
 )
 def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
     """Each workload in the snapshot must have as many ready pods as before, and new pods must start.
+    Claims must be bound to their volumes, and Services must have endpoints.
 
-    With a snapshot of another cluster (`foreign: true`), the local nodes replace the original ones.
-    The result is inconclusive if a pod fits on no local node, or if a restored webhook, whose
-    server is not running here, blocks the creation of pods.
+    With a snapshot of another cluster (`foreign: true`), the local cluster is sealed first, and
+    simulated nodes replace the original ones. The result is inconclusive if a pod fits on none of
+    them.
     """
     converging(judge, etcd_drill)
 
@@ -342,6 +343,8 @@ def converging(judge: Judge, drill: Drill) -> None:
             "workloads from before the disaster",
             f"{drill.workloads}, each with as many ready pods as before",
         )
+
+    judge.add(drill.outcome)
 
     if drill.younger and not drill.foreign:
         lost = f"{len(drill.younger)}, such as {drill.younger[0]}: they are part of the data loss (RPO)"

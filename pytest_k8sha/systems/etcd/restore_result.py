@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import KeyValue, WatchEnd
     from pytest_k8sha.disaster_recovery.backup.reliability import Rta
-    from pytest_k8sha.extension import K8shaError
+    from pytest_k8sha.extension import Finding, K8shaError
     from pytest_k8sha.faults.probes.interval import Interval
     from pytest_k8sha.faults.probes.loss import Loss
     from pytest_k8sha.systems.etcd import content, snapshot
@@ -97,6 +97,8 @@ class Drill:
     """The nodes of this cluster, where the snapshot is of another one."""
     obstacle: str = ""
     """Why pods of the other cluster cannot run here. If set, a missing pod proves nothing about the snapshot."""
+    outcome: list[Finding] = field(default_factory=list)
+    """Whether the claims are bound, and the Services have endpoints."""
 
     @property
     def apart(self) -> bool:

@@ -75,6 +75,18 @@ assumed:
     is: [pd.csi.storage.gke.io, gcp.csi.confidential.cloud]
     at: https://github.com/vmware-tanzu/velero-plugin-for-gcp/blob/2cb9bfc32bf159602a230378124396107c9fa145/velero-plugin-for-gcp/volume_snapshotter.go
     says: the same for Google Cloud
+  restore_uploads:
+    is: PutRestoreLog
+    at: pkg/controller/restore_controller.go
+    says: each restore uploads its log and results, whatever the access mode of the storage location
+  unpacked_backup:
+    is: TempDir
+    at: pkg/archive/extractor.go
+    says: a restore unpacks the archive in the temporary directory of the process
+  claim_binding:
+    is: resetVolumeBindingInfo
+    at: pkg/restore/restore.go
+    says: a restored claim loses the annotations of its binding, and keeps its volumeName unless it is provisioned again
 not_judged:
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none

@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -57,6 +57,9 @@ MAKERS = (
 _AVAILABLE_TIMEOUT = 120.0
 _PORT_TIMEOUT = 60.0
 _GRACE = 10.0
+_TEMPORARY = "tmp"
+"""Where Velero unpacks a backup, with its Secrets. The path is relative to the private working directory, because the
+plugins also create their sockets there, and the path of a socket is limited to about 100 bytes."""
 
 
 def programs(settings: Settings) -> tuple[Path, Path]:
@@ -79,7 +82,7 @@ def programs(settings: Settings) -> tuple[Path, Path]:
 
 class Server:
     """A Velero server for ``cluster``, with its objects in ``namespace``. ``folder`` is private, and holds its plugins.
-    The process is recorded in ``journal``."""
+    The process is recorded in ``journal``. ``environment`` replaces that of this process."""
 
     def __init__(
         self,
@@ -88,6 +91,7 @@ class Server:
         namespace: str,
         command: Sequence[str | Path],
         journal: Journal | None,
+        environment: Mapping[str, str] | None = None,
     ) -> None:
         self.cluster = cluster
         self.namespace = namespace
@@ -95,6 +99,7 @@ class Server:
         self._folder = folder
         self._command = command
         self._journal = journal
+        self._environment = environment or os.environ
         self._program: processes.Program | None = None
         self._journal_entry = 0
 
@@ -113,8 +118,10 @@ class Server:
                 "process", place=str(self._folder), role="velero", kin=KIN
             )
 
+        (self._folder / _TEMPORARY).mkdir(mode=0o700, exist_ok=True)
         env = {
-            **os.environ,
+            **self._environment,
+            "TMPDIR": _TEMPORARY,
             "VELERO_SCRATCH_DIR": str(self._folder),
             "VELERO_NAMESPACE": self.namespace,
         }
@@ -140,6 +147,7 @@ class Server:
         self._program = None
         for stray in processes.processes_by_path(self._folder / PLUGINS, programs=KIN):
             stray.end(1.0)
+        shutil.rmtree(self._folder / _TEMPORARY, ignore_errors=True)
 
         if self._journal:
             self._journal.gone([self._journal_entry])
@@ -204,10 +212,11 @@ def running(
     namespace: str = "velero",
     restores_only: bool = False,
     journal: Journal | None = None,
+    environment: Mapping[str, str] | None = None,
 ) -> Iterator[Server]:
     """Installs Velero's CRDs, and runs its server during the block. Credentials for the store are found as the AWS
-    tools find them. ``folder`` and ``journal`` are as for `Server`. With ``restores_only`` it neither creates nor
-    deletes backups.
+    tools find them. ``folder``, ``journal`` and ``environment`` are as for `Server`. With ``restores_only`` it neither
+    creates nor deletes backups.
 
     Raises `UsageError` if k8sha did not create the cluster, and `NotEvaluated` if a binary is missing.
     """
@@ -239,7 +248,7 @@ def running(
             "30s",
         ]
 
-    server = Server(cluster, folder, namespace, command, journal)
+    server = Server(cluster, folder, namespace, command, journal, environment)
     server.start()
     try:
         yield server

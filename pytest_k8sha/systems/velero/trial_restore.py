@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.kube.watch import watch
+from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.clusters.volume_cleanup import release_all
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
 from pytest_k8sha.extension import (
     Cause,
     Impact,
@@ -34,6 +36,7 @@ from pytest_k8sha.systems.velero import (
     external_effects,
     hooks,
     modifiers,
+    private_store,
     server,
     volumes,
 )
@@ -92,6 +95,9 @@ def check_restore(
       on their own such as CronJobs, and objects that represent external resources, such as an Argo
       CD Application or a cloud database, which the cleanup would delete. If your namespaces contain
       other kinds like these, list them in `excluded`.
+    - Each claim must bind, each workload must have as many ready pods as at the time of the backup,
+      and each Service that selects them must get an endpoint. A pod that has no room next to the
+      original, or that is scheduled but does not become ready, is inconclusive.
     - A claim is restored only if the restore creates a new volume for it. Otherwise it could bind
       to the application's own disk.
     - On clusters that run pods, each volume is compared with its source, file by file. A file that
@@ -128,6 +134,8 @@ def restores(
             )
     if source:
         _await_backup(cluster, stored, plan)
+        if sealing.is_local(cluster.state):
+            sealing.seal(cluster.state)
 
     mapping = {name: cluster.create_namespace("k8sha-restore") for name in plan.namespaces}
     judge.table(
@@ -142,6 +150,14 @@ def restores(
     try:
         with _restored(cluster, stored, plan, spec) as velero_status:
             live, unlisted = backups.inventory(cluster)
+            restored, omitted = _outcome_subjects(stored, live, excluded, mapping)
+            outcome = await_outcome(
+                cluster,
+                restored,
+                omitted=omitted,
+                simulate=bool(source),
+                beside_original=not source,
+            )
             if CLAIMS not in excluded:
                 volumes.judge_restored_files(
                     judge, source or cluster, cluster, stored, plan, mapping
@@ -166,7 +182,30 @@ def restores(
     ]
     hooks.judge_restore_hooks(judge, cluster, pods, velero_status)
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
+    judge.add(outcome)
     return restore_duration(velero_status)
+
+
+def _outcome_subjects(
+    stored: Stored,
+    live: Collection[backups.Key],
+    excluded: Collection[str],
+    mapping: Mapping[str, str],
+) -> tuple[dict[backups.Key, Any], set[backups.Key]]:
+    """Returns the archive's objects that were restored, and the keys of those that were ``excluded``. ``mapping`` has
+    the restored namespaces with their new names. The comparison reports the objects that are missing."""
+    restored = {}
+    omitted = set()
+    for original, obj in stored.objects.items():
+        if original.namespace and original.namespace not in mapping:
+            continue
+
+        key = replace(original, namespace=mapping.get(original.namespace, ""))
+        if key in live and not expected.unrestored_reason(obj):
+            restored[key] = obj
+        elif key not in live and stored.resources[original] in excluded:
+            omitted.add(key)
+    return restored, omitted
 
 
 def _await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
@@ -214,10 +253,13 @@ def check_restore_elsewhere(
     private_folder: Path,
     judge: Judge,
 ) -> None:
-    """With `newCluster`, a Velero server on this machine restores into a new local cluster. CRDs,
-    classes and roles must also be restored. Volumes and Velero's own objects are skipped, and
-    restore hooks are not tested. With `otherCluster`, that cluster's own Velero restores into
-    scratch namespaces. The original cluster is only read.
+    """With `newCluster`, a Velero server on this machine restores into a new, sealed local cluster. It
+    reads a private copy of the backup, so nothing is written to the store. CRDs, classes and roles
+    must also be restored. Volumes are simulated, Velero's own objects are skipped, and restore hooks
+    are not tested. With `otherCluster`, that cluster's own Velero restores into scratch namespaces.
+
+    In both cases, pods must be admitted and scheduled, and Services must get endpoints. The original
+    cluster is only read.
     """
     if velero_plan.other_cluster:
         elapsed = restores(judge, other_cluster, velero_backup, velero_plan, source=cluster)
@@ -248,11 +290,22 @@ def moves(
     expected_objects = {
         key: obj for key, obj in restorable.items() if not _is_part_of_velero(key, plan.namespace)
     }
+    if sealing.is_local(target.state):
+        sealing.seal(target.state)
+
     target.apply(manifests.load(plan.new_cluster.apply))
-    with server.running(
-        target, folder, namespace=plan.namespace, restores_only=True, journal=journal
-    ) as velero:
-        velero.keep(plan.store, stored.location, read_only=True)
+    with (
+        private_store.serving(plan.store, stored.name) as store,
+        server.running(
+            target,
+            folder,
+            namespace=plan.namespace,
+            restores_only=True,
+            journal=journal,
+            environment=store.environment,
+        ) as velero,
+    ):
+        velero.keep(store.plan, stored.location, read_only=True)
         # This server does not sync backups from the store, so it needs the Backup object to be created for it.
         metadata = {"name": stored.name, "labels": stored.labels}
         about = {"metadata": metadata, "spec": stored.spec, "status": stored.status}
@@ -269,6 +322,10 @@ def moves(
             live, unlisted = backups.inventory(target)
 
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
+
+    namespaces = {key.namespace: key.namespace for key in expected_objects}
+    restored, omitted = _outcome_subjects(stored, live, {VOLUMES, *excluded}, namespaces)
+    judge.add(await_outcome(target, restored, omitted=omitted))
     return restore_duration(velero_status)
 
 

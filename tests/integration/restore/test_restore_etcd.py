@@ -15,12 +15,13 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import etcd as kube_etcd
 from pytest_k8sha.clusters.kube.etcd import KeyValue
+from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.recover import recover
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
-from pytest_k8sha.core.model import Impact, Verdict, nonce
+from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
@@ -271,6 +272,31 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(
             )
 
         eventually(is_ready, what="the workload is ready", timeout=120)
+        # Unless the new cluster is sealed, it calls this webhook, and cannot create any pod.
+        rule = {
+            "apiGroups": [""],
+            "apiVersions": ["v1"],
+            "operations": ["CREATE"],
+            "resources": ["pods"],
+        }
+        hook = {
+            "name": "policy.example.com",
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        hook |= {
+            "clientConfig": {"service": {"name": "absent", "namespace": space}},
+            "rules": [rule],
+        }
+        hooks = source.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
+        hooks.create({"metadata": {"name": "policy"}, "webhooks": [hook]})
+
+        selector = source.resource("apps/v1", "Deployment").get("web", space)["spec"]["selector"]
+        service = {"selector": selector["matchLabels"], "ports": [{"port": 80}]}
+        source.resource("v1", "Service").create(
+            {"metadata": {"name": "web"}, "spec": service}, space
+        )
+
         snapshot.take(source.storage, path)
         run.close(clean=True)
     with kept(tmp_path / "new", "new=local,nodes=2") as new:
@@ -292,31 +318,9 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(
         assert "Insufficient cpu" in eventually(
             lambda: foreign_snapshot.obstacle(target), timeout=60
         )
-        hook = {
-            "name": "policy.example.com",
-            "sideEffects": "None",
-            "admissionReviewVersions": ["v1"],
-        }
-        hook["clientConfig"] = {"url": "https://127.0.0.1:1/"}
-        hook["rules"] = [
-            {
-                "apiGroups": [""],
-                "apiVersions": ["v1"],
-                "operations": ["CREATE"],
-                "resources": ["pods"],
-            }
-        ]
-        hooks = target.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
-        hooks.create({"metadata": {"name": "policy"}, "webhooks": [hook]})
-
-        def is_refused() -> bool:
-            target.resource("apps/v1", "Deployment").create(
-                canary.deployment(nonce("refused")), space
-            )
-            return "policy.example.com" in foreign_snapshot.obstacle(target)
-
-        eventually(is_refused, what="the webhook is named", timeout=60)
+        assert not sealing.binds_volumes(target.state)
         run.close(clean=True)
+    assert [(f.object.name, f.verdict) for f in result.outcome] == [("web", Verdict.PASSED)]
     assert len(nodes) == 4
     assert set(nodes) <= {"node-0", "node-1"}
     assert result.rto is not None

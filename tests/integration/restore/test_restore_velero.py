@@ -32,10 +32,11 @@ from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
 from pytest_k8sha.systems.velero.archive import API
-from tests import detection
+from tests import detection, restore_objects
 from tests.conftest import kept
 from tests.integration.helpers import s3, velero_rig
 from tests.integration.helpers.velero_rig import NODES, ROOT, Velero
+from tests.restore_objects import ZONE
 
 MUTANTS = {
     m.name: m for m in mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero"]).values()
@@ -206,6 +207,55 @@ def test_a_good_backup_passes(velero: Velero, tmp_path: Path) -> None:
     assert [
         m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")
     ] == []
+
+
+def test_a_restore_into_a_new_cluster_leaves_no_trace(
+    velero: Velero, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The application comes back, and Velero writes neither to the bucket nor to the shared temporary directory."""
+    application = [
+        restore_objects.workload("taster", claims=["wine"], nodeSelector={ZONE: "eu-central-1a"}),
+        restore_objects.service("taster"),
+    ]
+    for obj in application:
+        obj["metadata"]["namespace"] = "cellar"
+    velero.cluster.apply(application)
+    velero.back_up("tasting", includedNamespaces=["cellar"], snapshotVolumes=False)
+    for obj in application:
+        velero.cluster.resource(obj["apiVersion"], obj["kind"]).delete("taster", "cellar")
+    given = plan.load(
+        velero.write(tmp_path, backup="tasting", namespaces=["cellar"], newCluster={})
+    ).velero
+
+    # Velero deletes its files with the Restore, so look while that exists.
+    during = []
+    inventory = velero_restore.backups.inventory
+
+    def list_bucket(cluster: Cluster) -> Any:
+        during.extend(opened(velero.store).items())
+        return inventory(cluster)
+
+    monkeypatch.setattr(velero_restore.backups, "inventory", list_bucket)
+    shared = tmp_path / "shared"
+    shared.mkdir()
+    judge = Judge()
+    with kept(tmp_path / "state", "new=local,nodes=1,sealed=true") as new, velero.resting():
+        target = Cluster(
+            new.state, LocalProvider(), run=Run("r-new", "test", 2**31), private=tmp_path
+        )
+        before = (opened(velero.store).items(), shared.stat().st_mtime_ns)
+        monkeypatch.setenv("TMPDIR", str(shared))
+        velero_restore.moves(
+            judge, target, archive.read(given, tmp_path), given, tmp_path / "velero", None
+        )
+
+    assert (during, shared.stat().st_mtime_ns) == before
+    assert judge.conclude()[0] is Verdict.PASSED, judge.findings
+    assert restore_objects.results(judge.findings[-3:]) == {
+        "PersistentVolumeClaim wine": "not evaluated",
+        "Deployment taster": "passed",
+        "Service taster": "passed",
+    }
 
 
 def test_the_velero_of_another_cluster_brings_it_back(

@@ -11,12 +11,12 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pydantic import AwareDatetime, BaseModel, ValidationError
+from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
+from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import (
@@ -29,7 +29,7 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.disaster_recovery.backup.manifests import archive
+from pytest_k8sha.disaster_recovery.backup.manifests import archive, tokens
 from pytest_k8sha.faults.probes import control_plane
 
 if TYPE_CHECKING:
@@ -96,6 +96,8 @@ class About(BaseModel):
     completed: AwareDatetime
     counts: dict[str, int]
     files: dict[str, str]
+    operator_objects: list[tuple[str, str, str]] = Field([], alias="operatorObjects")
+    """The kind, namespace and name of each of `Backup.operator_objects`."""
 
 
 @dataclass
@@ -112,6 +114,17 @@ class Backup:
     @property
     def kinds(self) -> set[str]:
         return {key.kind for key in self.objects}
+
+    @property
+    def operator_objects(self) -> set[Key]:
+        """The objects that pods may need, and that are not restored because an operator creates them."""
+        recorded = {Key("", *parts) for parts in self.about.get("operatorObjects", ())}
+        return recorded.union(_operator_objects(self.objects))
+
+
+def _operator_objects(objects: Mapping[Key, Object]) -> list[Key]:
+    kinds = {"ConfigMap", "ServiceAccount"}
+    return sorted(key for key, obj in objects.items() if key.qualified in kinds and controller(obj))
 
 
 def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
@@ -210,13 +223,14 @@ def make(cluster: Cluster, target: Path) -> Backup:
     groups: dict[str, list[Object]] = {}
     for key, obj in sorted(objects.items()):
         rule = normalize.skipped(obj)
-        if rule:
+        is_token = tokens.is_requested(obj)
+        if rule and not is_token:
             left_out[rule] += 1
             continue
 
         file_name = f"{key.qualified}/{key.namespace or '_cluster'}.json"
         obj["metadata"].pop("managedFields", None)
-        groups.setdefault(file_name, []).append(obj)
+        groups.setdefault(file_name, []).append(tokens.emptied(obj) if is_token else obj)
         counts[key.kind] += 1
 
     digests = {}
@@ -242,6 +256,7 @@ def make(cluster: Cluster, target: Path) -> Backup:
         "completed": _server_time(cluster),
         "counts": counts,
         "leftOut": left_out,
+        "operatorObjects": [[k.kind, k.namespace, k.name] for k in _operator_objects(objects)],
         "files": digests,
     }
     (target / METADATA).write_text(json.dumps(about, indent=1))

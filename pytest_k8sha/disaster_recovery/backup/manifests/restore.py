@@ -13,9 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.clusters.kube.manifests import ORDER
+from pytest_k8sha.clusters.kube.objects import value_at
+from pytest_k8sha.clusters.providers.local import sealing
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests import tokens
+from pytest_k8sha.disaster_recovery.backup.manifests.adaptation import AdaptedObjects, adapt
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import AT_ONCE, Backup, Key, inventory
 
 if TYPE_CHECKING:
@@ -51,6 +55,7 @@ class Restored:
     applied: int = 0
     refused: dict[Key, str] = field(default_factory=dict)
     unanswered: dict[Key, str] = field(default_factory=dict)
+    adapted: AdaptedObjects = field(default_factory=AdaptedObjects)
 
     def put(self, key: Key, error: K8shaError | None) -> None:
         """Records the result for one object. ``error`` is None if it was applied."""
@@ -75,20 +80,29 @@ class Restored:
 
 
 def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Restored:
-    """Applies every object that is not excluded by a rule, in dependency order.
+    """Applies every object that is not excluded by a rule, in dependency order. A local cluster is sealed first, unless
+    the backup is its own.
 
     Raises `UsageError`, before changing anything, if k8sha did not create the cluster, if its impact ceiling is below
     *disrupt*, if the rules exclude every object, or, without ``overwrite``, if it already has an object of the backup.
     """
     _require_disposable(cluster)
     restorable = _restorable_objects(backup)
+    current, _ = inventory(cluster)
     if not overwrite:
-        _require_no_conflict(cluster, restorable)
+        _require_no_conflict(cluster, restorable, current)
+
+    is_local = sealing.is_local(cluster.state)
+    origin = value_at(backup.about, "cluster.uid")
+    is_foreign = not origin or origin != cluster.capabilities.uid
+    adapted = adapt(restorable, current, is_local=is_local, disconnect=is_foreign and not is_local)
+    if is_local and is_foreign:
+        sealing.seal(cluster.state)
 
     # The objects of one rank are applied in parallel. The next rank waits until they can be used.
-    restored = Restored()
+    restored = Restored(adapted=adapted)
     with ThreadPoolExecutor(AT_ONCE) as pool:
-        for _, group in groupby(in_order(restorable), key=lambda item: _rank(item[0])):
+        for _, group in groupby(in_order(adapted.objects), key=lambda item: _rank(item[0])):
             batch = list(group)
             for key, error in pool.map(lambda item: _apply(cluster, *item), batch):
                 restored.put(key, error)
@@ -114,9 +128,14 @@ def _require_disposable(cluster: Cluster) -> None:
         )
 
 
+def is_restorable(obj: Object) -> bool:
+    """Whether no rule excludes an object from restores."""
+    return not normalize.skipped(obj) or tokens.is_requested(obj)
+
+
 def _restorable_objects(backup: Backup) -> dict[Key, Object]:
     """Returns the objects that no rule excludes. Raises `UsageError` if there are none."""
-    restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
+    restorable = {key: obj for key, obj in backup.objects.items() if is_restorable(obj)}
     if restorable:
         return restorable
 
@@ -128,8 +147,9 @@ def _restorable_objects(backup: Backup) -> dict[Key, Object]:
     )
 
 
-def _require_no_conflict(cluster: Cluster, restorable: Mapping[Key, Object]) -> None:
-    current, _ = inventory(cluster)
+def _require_no_conflict(
+    cluster: Cluster, restorable: Mapping[Key, Object], current: Mapping[Key, Object]
+) -> None:
     # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
     conflicts = sorted(
         key for key in restorable if key in current and not normalize.skipped(current[key])
@@ -151,6 +171,10 @@ def _rank(key: Key) -> int:
     if key.group in _LAST:
         return len(ORDER) + 1 + _LAST.index(key.group)
 
+    # Admission rejects a pod whose RuntimeClass does not exist yet.
+    if key.qualified == "RuntimeClass.node.k8s.io":
+        return ORDER.index("PriorityClass")
+
     # A custom kind may have the name of a built-in one, as the Service of Knative does.
     is_custom = "." in key.group and not key.group.endswith(".k8s.io")
     if key.kind in ORDER and not is_custom:
@@ -165,12 +189,20 @@ def clean(obj: Mapping[str, Any]) -> Object:
     for key in _SERVER_FIELDS:
         meta.pop(key, None)
 
+    kind = normalize.built_in(cleaned)
+    if kind in {"PersistentVolume", "PersistentVolumeClaim"}:
+        # With the annotations of its old binding, a claim becomes Lost or waits for a node of the old cluster.
+        for key in normalize.ANNOTATIONS[kind]:
+            (meta.get("annotations") or {}).pop(key, None)
+    elif kind == "ServiceAccount" and cleaned.get("secrets"):
+        cleaned["secrets"] = normalize.normal(obj).get("secrets", [])
+
     spec = cleaned.get("spec")
     if not isinstance(spec, dict):
         return cleaned
 
     # The target cluster assigns these fields itself, and the values of the source would be wrong there.
-    match normalize.built_in(cleaned):
+    match kind:
         case "Service":
             # "None" is not an assigned address: it declares a headless Service.
             if spec.get("clusterIP") != "None":
@@ -179,9 +211,7 @@ def clean(obj: Mapping[str, Any]) -> Object:
         case "Pod":
             spec.pop("nodeName", None)
             spec.pop("priority", None)
-        case "PersistentVolumeClaim":
-            spec.pop("volumeName", None)
-        case "PersistentVolume":
+        case "PersistentVolume" if not _is_retained(obj):
             for key in ("uid", "resourceVersion"):
                 (spec.get("claimRef") or {}).pop(key, None)
         case "Job" if not spec.get("manualSelector"):
@@ -193,6 +223,12 @@ def clean(obj: Mapping[str, Any]) -> Object:
         case "Namespace":
             spec.pop("finalizers", None)
     return cleaned
+
+
+def _is_retained(volume: Mapping[str, Any]) -> bool:
+    """Whether a volume keeps the data of a deleted claim. Without that claim's uid, a new claim could get the data."""
+    policy = value_at(volume, "spec.persistentVolumeReclaimPolicy")
+    return bool(policy == "Retain" and value_at(volume, "status.phase") == "Released")
 
 
 def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:

@@ -226,7 +226,10 @@ def served(answer: Callable[[dict[str, Any]], Exception | None]) -> Any:
     )
     client = SimpleNamespace(discovery=discovery, request=request)
     return SimpleNamespace(
-        client=client, name="east", state=SimpleNamespace(made=True), ceiling=Impact.DISRUPT
+        client=client,
+        name="east",
+        state=SimpleNamespace(made=True, provider="kind"),
+        ceiling=Impact.DISRUPT,
     )
 
 

@@ -37,7 +37,12 @@ def backups(
     monkeypatch.setattr(datastore_backups, "new_snapshot", lambda *_: (snapshot, difference))
     monkeypatch.setattr(datastore_backups, "restorable", lambda *_: snapshot)
     monkeypatch.setattr(datastore_backups, "restore_members", restore_members)
-    cluster = SimpleNamespace(storage=SimpleNamespace(access=EtcdAccess(())), private=folder)
+    monkeypatch.setattr(datastore_backups, "read_state", lambda _: SimpleNamespace(objects={}))
+    cluster = SimpleNamespace(
+        storage=SimpleNamespace(access=EtcdAccess(())),
+        private=folder,
+        state=SimpleNamespace(provider="local"),
+    )
     order = SimpleNamespace(spec=SimpleNamespace(members=True))
     context: Any = SimpleNamespace(
         environment=SimpleNamespace(cluster=lambda _: cluster),

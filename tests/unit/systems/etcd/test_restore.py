@@ -252,6 +252,7 @@ class Dead:
                 None,
             ),
             (drill, "restore_members"): [],
+            (drill, "_record_outcome"): None,
             (drill, "_record_state"): None,
         }
         for (where, name), answer in answers.items():

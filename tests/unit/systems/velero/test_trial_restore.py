@@ -395,6 +395,8 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
         velero_restore.backups, "inventory", lambda _: ({Key.of(one): one for one in live}, {})
     )
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
+    monkeypatch.setattr(velero_restore, "await_outcome", lambda *_, **__: [])
+    monkeypatch.setattr(velero_restore.private_store, "_download", lambda *_: {})
     velero = SimpleNamespace(keep=lambda *_, **__: None)
     monkeypatch.setattr(velero_restore.server, "running", lambda *_, **__: nullcontext(velero))
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: None)
@@ -403,6 +405,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
         create_namespace=lambda _: "new",
         delete_namespace=lambda *_, **__: None,
         apply=lambda _: None,
+        state=SimpleNamespace(provider="kind"),
         resource=lambda *_: SimpleNamespace(apply=lambda *_: None),
     )
     looks = (

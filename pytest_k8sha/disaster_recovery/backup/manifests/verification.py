@@ -1,0 +1,31 @@
+"""Verifies a restore of manifests: each object is as in the backup, and the applications are back."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.disaster_recovery.backup.manifests.restore import Restored
+
+
+def verify(
+    backup: backups.Backup, cluster: Cluster, restored: Restored, *, simulate: bool = True
+) -> tuple[completeness.Completeness, list[Finding]]:
+    """Returns the comparison of the objects, and the findings of `await_outcome`."""
+    adapted = restored.adapted
+    live, unlisted = backups.inventory(cluster)
+    comparison = completeness.compare(backup.objects | adapted.objects, live, unlisted)
+    comparison.doubt(restored.unanswered)
+    for key, reason in adapted.skipped.items():
+        comparison.classes[key] = (completeness.Class.SKIPPED, reason)
+
+    # The comparison reports the objects that are missing.
+    present = {key: obj for key, obj in adapted.objects.items() if key in live}
+    omitted = backup.operator_objects - live.keys()
+    return comparison, await_outcome(cluster, present, omitted=omitted, simulate=simulate)

@@ -1,0 +1,82 @@
+"""A restore of manifests with real pods, a static volume and a dynamically provisioned one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pytest_k8sha.clusters.kube.execute import execute
+from pytest_k8sha.clusters.kube.objects import name_of, value_at
+from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore, selection, verification
+from tests import restore_objects as objects
+from tests.restore_objects import NAMESPACE
+
+
+def shell(cluster, script):
+    done = execute(cluster.client, "db-0", NAMESPACE, ["sh", "-ec", script], timeout=60)
+    assert done.code == 0, done.stderr
+    return done.stdout.split()
+
+
+def delete_application(cluster):
+    volumes = cluster.resource("v1", "PersistentVolume")
+    namespaces = cluster.resource("v1", "Namespace")
+    namespaces.delete(NAMESPACE, missing_ok=True)
+    volumes.delete("static", missing_ok=True)
+
+    def is_gone():
+        in_use = {value_at(volume, "spec.claimRef.namespace") for volume in volumes.list()}
+        return NAMESPACE not in in_use and namespaces.find(NAMESPACE) is None
+
+    eventually(is_gone, what="the application and its volumes are deleted", timeout=300)
+
+
+@pytest.fixture
+def saved(kind_cluster, images, tmp_path):
+    """The backup of an application that wrote to both volumes, and was then deleted."""
+    nodes = kind_cluster.resource("v1", "Node").list()
+    node = next(name_of(node) for node in nodes if not node["spec"].get("taints"))
+    container = {
+        "image": images.shell,
+        "imagePullPolicy": "IfNotPresent",
+        "command": ["sleep", "3600"],
+    }
+    kind_cluster.apply(
+        [
+            objects.namespace(),
+            objects.volume("static", {"kubernetes.io/hostname": node}),
+            objects.claim("static", storageClassName=""),
+            objects.claim("dynamic"),
+            objects.workload(
+                "db", kind="StatefulSet", claims=["static", "dynamic"], container=container
+            ),
+            objects.service("db"),
+        ]
+    )
+    sets = kind_cluster.resource("apps/v1", "StatefulSet")
+    eventually(lambda: value_at(sets.get("db", NAMESPACE), "status.readyReplicas"), timeout=300)
+    shell(kind_cluster, "echo kept > /static/row; echo lost > /dynamic/row")
+
+    whole = backup.make(kind_cluster, tmp_path / "backup")
+    delete_application(kind_cluster)
+    existing, _ = backup.inventory(kind_cluster)
+    yield replace(whole, objects=selection.of_namespace(whole.objects, NAMESPACE, existing))
+    delete_application(kind_cluster)
+
+
+def test_the_application_runs_again_with_both_volumes(kind_cluster, saved):
+    """The static volume has its data. The dynamic one is new and empty, which the restore says."""
+    restored = restore.restore(saved, kind_cluster)
+    comparison, findings = verification.verify(saved, kind_cluster, restored)
+
+    assert comparison.complete, comparison.classes
+    assert objects.results(findings) == {
+        "PersistentVolumeClaim static": "passed",
+        "PersistentVolumeClaim dynamic": "passed",
+        "StatefulSet db": "passed",
+        "Service db": "passed",
+    }
+    assert shell(kind_cluster, "cat /static/row; ls /dynamic") == ["kept"]
+    assert [key.name for key in restored.adapted.notes] == ["dynamic"]

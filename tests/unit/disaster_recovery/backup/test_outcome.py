@@ -1,0 +1,109 @@
+"""A restored claim, workload or Service passes only with evidence from the new cluster."""
+
+from __future__ import annotations
+
+import pytest
+
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.backup.outcome.node_labels import required_labels
+from pytest_k8sha.disaster_recovery.backup.outcome.state import RestoredState
+from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget, RestoreVerdicts
+from pytest_k8sha.drills.context import StepOutcome
+from pytest_k8sha.drills.restore_outcome import with_findings
+from pytest_k8sha.rules.workloads.scheduler.node_affinity import requiring
+from tests.restore_objects import by_key, claim, manifest, results, service, volume, workload
+
+READY = {"type": "Ready", "status": "True"}
+UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+
+
+def judged(subjects, *others, **target):
+    objects = [*subjects, *others, manifest("Node", "here", namespaced=False)]
+    for obj in objects:
+        obj["metadata"]["uid"] = f"{obj['kind']}-{obj['metadata']['name']}"
+
+    state = RestoredState(objects)
+    verdicts = RestoreVerdicts(by_key(*subjects), state, RestoreTarget(state.objects.get, **target))
+    return list(results(verdicts.findings.values()).values())
+
+
+def pod(condition, node="here"):
+    obj = manifest("Pod", "db-0", spec={"nodeName": node}, status={"conditions": [condition]})
+    obj["metadata"]["ownerReferences"] = [{"uid": "StatefulSet-db", "controller": True}]
+    return obj
+
+
+def database(ready_before, **fields):
+    status = {"observedGeneration": 1, "readyReplicas": ready_before}
+    return workload("db", kind="StatefulSet", **fields) | {"status": status}
+
+
+@pytest.mark.parametrize(
+    ("phase", "uid", "expected"),
+    [
+        ("Bound", "PersistentVolumeClaim-db", "passed"),
+        ("Lost", "PersistentVolumeClaim-db", "claim-lost"),
+        ("Bound", "another", "claim-lost"),
+        (None, "another", "claim-not-bound"),
+        (None, None, "inconclusive"),
+    ],
+)
+def test_a_claim_and_its_volume_must_be_bound_to_each_other(phase, uid, expected):
+    restored = claim("db", volumeName="disk") | {"status": {"phase": phase}}
+
+    assert judged([restored], volume("disk", claimRef={"uid": uid})) == [expected]
+
+
+def test_a_status_from_the_old_cluster_is_no_evidence():
+    assert judged([database(1)], pod(READY, node="gone")) == ["inconclusive"]
+
+
+@pytest.mark.parametrize(
+    ("before", "expected"), [(1, "passed"), (2, "inconclusive"), (0, "not evaluated")]
+)
+def test_a_workload_needs_the_pods_that_it_had(before, expected):
+    assert judged([database(before, replicas=2)], pod(READY)) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("required", "expected"), [(True, "pod-not-scheduled"), (False, "inconclusive")]
+)
+def test_a_pod_without_room_never_passes(required, expected):
+    pending = pod(UNSCHEDULABLE, node="")
+
+    assert judged([database(1)], pending, must_have_room=required) == [expected]
+
+
+def test_a_workload_that_needs_an_omitted_object_is_not_evaluated():
+    omitted = {Key.of(claim("db"))}
+
+    assert judged([database(1, claims=["db"])], omitted=omitted) == ["not evaluated"]
+
+
+def test_ready_pods_do_not_pass_a_service_without_endpoints():
+    assert judged([database(1), service("db")], pod(READY)) == ["passed", "inconclusive"]
+
+
+@pytest.mark.parametrize(
+    ("requirements", "expected"),
+    [
+        ([("In", ["a", "b"]), ("NotIn", ["a"])], {"pool": "b"}),
+        ([("Gt", ["4"]), ("Lt", ["6"])], {"pool": "5"}),
+        ([("DoesNotExist", [])], {"pool": None}),
+        ([("In", ["a"]), ("In", ["b"])], None),
+    ],
+)
+def test_a_simulated_node_meets_every_requirement(requirements, expected):
+    term = [{"key": "pool", "operator": op, "values": values} for op, values in requirements]
+    pod_spec = requiring({"nodeSelectorTerms": [{"matchExpressions": term}]})
+
+    assert required_labels(pod_spec, []) == expected
+
+
+def test_the_step_of_a_drill_has_the_worst_verdict():
+    findings = [Finding.inconclusive("web", "starting"), Finding.failed("db", "lost")]
+
+    assert with_findings(StepOutcome("equal"), findings).verdict is Verdict.FAILED
+    assert with_findings(StepOutcome("equal"), findings[:1]).verdict is Verdict.INCONCLUSIVE
