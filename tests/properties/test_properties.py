@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+from contextlib import closing
 
 import pytest
 
@@ -44,7 +45,9 @@ def lab(tmp_path_factory):
     folder = tmp_path_factory.mktemp("properties")
     with kept(folder / "kept", CLUSTER) as local:
         run = Run("r-lab", "test", 2**31)
-        yield Lab(Cluster(local.state, LocalProvider(), run=run, private=folder))
+        cluster = Cluster(local.state, LocalProvider(), run=run, private=folder)
+        with closing(Lab(cluster)) as started:
+            yield started
 
 
 def record(case, lab, config):

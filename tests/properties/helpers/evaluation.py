@@ -50,28 +50,47 @@ class RecordedCase:
         self.lab = lab
         self.config = config
         self.recording = Recording()
+        self._shared_outcomes = {}
         self.outcomes = {check: self.evaluate(check) for check in case.checks}
 
     def evaluate(self, check_id, **variation):
         """Runs a check. The arguments are the fields of `Variation`."""
-        check = find_check(check_id)
-        replay = Replay(self.recording, Variation(**variation))
-        judge = Judge()
-        error = None
+        if not self.case.setup.shares_fixtures:
+            return self._run([check_id], Variation(**variation))[check_id]
+
+        key = repr(variation)
+        if key not in self._shared_outcomes:
+            self._shared_outcomes[key] = self._run(self.case.checks, Variation(**variation))
+        return self._shared_outcomes[key][check_id]
+
+    def _run(self, check_ids, variation):
+        """Runs checks with one set of fixtures, and returns their outcomes by id."""
+        replay = Replay(self.recording, variation)
+        values = {"case": self.case, "lab": self.lab, "variation": variation}
 
         with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
             _install(replay, patch)
-            fixtures = {**check.fixtures, **FIXTURES, **self.case.setup.fixtures}
-            values = {"judge": judge, "case": self.case, "lab": self.lab}
-            outer = SimpleNamespace(config=self.config)
-            request = inline_checks._Request(outer, fixtures, values, stack)
-            try:
-                if check.spec.requires:
-                    cluster = request.getfixturevalue("cluster")
-                    _require_capabilities(cluster, cluster.name, check.spec.requires)
-                request.call(check.function)
-            except K8shaError as caught:
-                error = caught
+            outcomes = {check: self._run_check(check, replay, values, stack) for check in check_ids}
+
+        if self.case.setup.reads_every_kind:
+            replay.resources.intersection_update(self.lab.resources())
+        return outcomes
+
+    def _run_check(self, check_id, replay, values, stack):
+        check = find_check(check_id)
+        judge = values["judge"] = Judge()
+        error = None
+
+        fixtures = {**check.fixtures, **FIXTURES, **self.case.setup.fixtures}
+        outer = SimpleNamespace(config=self.config)
+        request = inline_checks._Request(outer, fixtures, values, stack)
+        try:
+            if check.spec.requires:
+                cluster = request.getfixturevalue("cluster")
+                _require_capabilities(cluster, cluster.name, check.spec.requires)
+            request.call(check.function)
+        except K8shaError as caught:
+            error = caught
 
         verdict, reason = judge.conclude(error)
         return Outcome(verdict, reason, judge.findings, error, replay.resources, replay.objects)
@@ -82,7 +101,8 @@ def _install(replay, patch):
     send = Client._send
 
     def send_or_replay(client, *request, stream):
-        if client.guard.run.id == READER:
+        # The reader's connections with a higher ceiling go to a copy that it has started.
+        if client.guard.run.id == READER and client.guard.ceiling is Impact.OBSERVE:
             return replay.send(client, *request)
         return send(client, *request, stream=stream)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from datetime import timedelta
 from typing import NamedTuple
 
@@ -53,6 +54,9 @@ class Lab:
         """The manifests of the current case, by key."""
         self.good_objects = []
         """The namespaced objects of the good set-up, as the API server returned them."""
+        self.environment = None
+        """What ``Setup.environment`` has started."""
+        self._stack = ExitStack()
         self._setup = None
         self._values = {}
         self._preexisting = set()
@@ -66,8 +70,21 @@ class Lab:
         if in_place:
             self._sync(Case(case.setup).objects(self._values))
         self._sync(case.objects(self._values), in_place=in_place)
+        if self.environment:
+            self.environment.load(case)
+
+    def close(self):
+        self.environment = None
+        self._stack.close()
+
+    def resources(self):
+        """Returns the resources of which the case has objects, such as ``deployments.apps``."""
+        kinds = {key[:2] for key in self.objects}
+        applied = {self.cluster.resource(*kind).kind.qualified for kind in kinds}
+        return applied | {"namespaces", "nodes", "pods", "replicasets.apps"}
 
     def _start(self, setup):
+        self.close()
         self._setup = None
         self._sync([])
         for claim in self._list([CLAIM]):  # those of StatefulSets outlive them
@@ -75,6 +92,8 @@ class Lab:
 
         self._values = VALUES | certificates() | _times()
         self._sync(Case(setup).objects(self._values))
+        if setup.environment:
+            self.environment = setup.environment(self, self._stack)
         self._setup = setup
 
         kinds = {key[:2] for key in self.objects if key.namespace}

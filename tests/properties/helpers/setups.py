@@ -35,6 +35,13 @@ class Setup:
     """Checks for the good set-up, besides those that its mutants name."""
     pods_keep_running: bool = False
     """Whether a mutant is applied after the pods of the good set-up have started."""
+    environment: Callable | None = None
+    """Starts what the checks need besides objects. It gets the lab and an ExitStack, and returns an object whose
+    ``load(case)`` prepares each case. Fixtures find that as ``lab.environment``."""
+    shares_fixtures: bool = False
+    """Whether the checks of a case run together, as in a real run. For fixtures that are expensive."""
+    reads_every_kind: bool = False
+    """Whether the checks list all kinds. Only those of which the case has objects are then withheld."""
 
 
 @dataclass(eq=False)
@@ -71,6 +78,21 @@ def mutants_of(suite, base="good"):
     """Returns the mutants of a folder that a shared cluster can have."""
     selected = [m for m in MUTANTS.values() if (m.suite, m.base) == (suite, base)]
     return list(filter(_changes_only_objects, selected))
+
+
+def combined(name, parts):
+    """Returns one mutant with the changes and the checks of several."""
+    return Mutant(
+        name=name,
+        title="; ".join(part.title for part in parts),
+        checks=[check for part in parts for check in part.checks],
+        patch=[change for part in parts for change in part.patch],
+        overlay=[obj for part in parts for obj in part.overlay],
+    )
+
+
+def named_mutants(suite, *names):
+    return [MUTANTS[f"{suite}/{name}"] for name in names]
 
 
 def _changes_only_objects(mutant):
