@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition, group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.rules.lint.containers.pods import Scope
+from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.resource_checks import Problem
 from pytest_k8sha.rules.workloads.results import require
 
@@ -68,6 +69,14 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
 
         if len(judge.findings) == findings_before:
             judge.passed(obj, "no problems found")
+
+
+def require_recent(timestamp: str | None, max_age: float, event: str) -> None:
+    """Raises `NoStatus` if a periodic ``event`` is overdue. A controller that has stopped leaves its last status."""
+    if timestamp and age(timestamp) > max_age:
+        raise NoStatus(
+            f"the status is out of date: {event} at {timestamp}; check that the controller is running"
+        )
 
 
 def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:

@@ -15,6 +15,10 @@ assumed:
     is: ResourcesUpToDate
     at: pkg/apis/application/v1alpha1/applicationset_types.go
     says: the condition of an ApplicationSet whose Applications were all generated
+  reconciled_at:
+    is: ReconciledAt
+    at: controller/appcontroller.go
+    says: each periodic comparison with Git updates it; `timeout.reconciliation` sets the period
   source_namespaces:
     is: sourceNamespaces
     at: https://github.com/argoproj/argo-cd/blob/37ee0097cf851bc2dd7665fc081bbce61a7e836e/pkg/apis/application/v1alpha1/app_project_types.go

@@ -8,13 +8,22 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, owner_of, value_at
-from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, unmet
+from pytest_k8sha.suites.failover.federation_objects import (
+    NoStatus,
+    Skipped,
+    judge_objects,
+    require_recent,
+    unmet,
+)
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
+
+MAX_STATUS_AGE = 2 * 86400
+"""Seconds. Argo CD compares every two minutes by default, but an installation with Git webhooks may do so rarely."""
 
 _GENERATE_ON_DEMAND = {"pullRequest", "scmProvider", "plugin", "matrix", "merge"}
 """Generators that may rightly have no result, such as when no pull request is open."""
@@ -59,6 +68,10 @@ def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
         raise NoStatus(
             f"Argo CD does not report yet that these Applications are healthy: {', '.join(sorted(pending))}"
         )
+
+    for name, application in applications.items():
+        reconciled_at = value_at(application, "status.reconciledAt")
+        require_recent(reconciled_at, MAX_STATUS_AGE, f"its Application {name} was last reconciled")
 
 
 def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
@@ -112,7 +125,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     `pullRequest`, `scmProvider`, `plugin`, `matrix` or `merge`.
 
     An ApplicationSet without a status, or with that of an earlier generation, is inconclusive. So
-    is one whose Applications are not healthy yet.
+    is one whose Applications are not healthy yet, or were not reconciled for two days.
     """
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")
 

@@ -15,6 +15,10 @@ assumed:
     is: suspend
     at: api/v1/kustomization_types.go
     says: the field that stops reconciliation, and leaves the last status in place
+  history:
+    is: History
+    at: internal/controller/kustomization_controller.go
+    says: each reconciliation of a Kustomization updates `lastReconciled`, also if it changes nothing
   release_storage:
     is: storageNamespace
     at: https://github.com/fluxcd/helm-controller/blob/0f61a8607a62be64638f2f912d9487e653960a6e/api/v2/helmrelease_types.go

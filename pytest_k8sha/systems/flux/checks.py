@@ -6,15 +6,24 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.durations import seconds
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
-from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_objects, unmet
+from pytest_k8sha.suites.failover.federation_objects import (
+    NoStatus,
+    judge_objects,
+    require_recent,
+    unmet,
+)
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
+
+MAX_DELAY = 3600
+"""Seconds that a reconciliation may wait for a worker and for its health checks."""
 
 _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
@@ -39,6 +48,17 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
         yield Problem(f"Ready is False ({ready.get('reason')})", "condition:Ready")
     else:
         yield from unmet(obj, "Ready")
+        _require_recent_reconciliation(obj)
+
+
+def _require_recent_reconciliation(obj: Object) -> None:
+    """Only a Kustomization records the reconciliations that changed nothing."""
+    history = value_at(obj, "status.history") or []
+    latest = max((entry.get("lastReconciled", "") for entry in history), default="")
+
+    interval = seconds(str(value_at(obj, "spec.interval")))
+    if interval:
+        require_recent(latest, 2 * interval + MAX_DELAY, "it was last reconciled")
 
 
 @_check(
@@ -74,7 +94,8 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     """An object that is being reconciled, has no status, or has that of an earlier generation, is
-    inconclusive.
+    inconclusive. So is a Kustomization whose `status.history` shows no reconciliation within two
+    intervals and an hour.
 
     A finding shows only the reason of a failed condition, because its message may quote a Secret.
     """

@@ -19,6 +19,10 @@ assumed:
     is: IntersectWithClusterSelector
     at: pkg/schedulingtypes/replicascheduler.go
     says: uses only the selectors of the object and its namespace, and schedules nothing if they select no cluster
+  probe_time:
+    is: LastProbeTime
+    at: pkg/controller/kubefedcluster/clusterclient.go
+    says: each health check of a member updates it
   weight:
     is: weightSum
     at: pkg/controller/util/planner/planner.go

@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS
 from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
-from pytest_k8sha.suites.failover.federation_objects import NoStatus, judge_objects, unmet
+from pytest_k8sha.suites.failover.federation_objects import (
+    NoStatus,
+    judge_objects,
+    require_recent,
+    unmet,
+)
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:
@@ -16,6 +21,9 @@ if TYPE_CHECKING:
 
 CORE = "core.kubefed.io"
 REQUIRES = [f"kind:kubefedclusters.{CORE}"]
+
+MAX_PROBE_AGE = 3600
+"""Seconds. By default, KubeFed probes each member every 10 s."""
 
 _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQUIRES)
 
@@ -27,6 +35,8 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
         yield Problem("it is offline", "condition:Offline", remedy=remedy)
     else:
         yield from unmet(member, "Ready", remedy=remedy)
+        probed_at = condition(member, "Ready").get("lastProbeTime")
+        require_recent(probed_at, MAX_PROBE_AGE, "it was last probed")
 
 
 def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
@@ -95,7 +105,8 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     """Each federated object must also be in at least one cluster, and in a federated namespace
     unless KubeFed is limited to one namespace.
 
-    An object without a status, or with that of an earlier generation, is inconclusive.
+    An object without a status, or with that of an earlier generation, is inconclusive. So is a
+    member that was not probed for an hour.
     """
     rules = {(CORE, "KubeFedCluster"): _member} | {(TYPES, kind): _propagation for kind in KINDS}
     judge_objects(judge, cluster, rules, "KubeFedCluster or federated object")

@@ -4,11 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from datetime import timedelta
 from pathlib import Path
 
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import clock
 from pytest_k8sha.rules.mutants import Mutant
+
+
+def times() -> dict[str, str]:
+    """The values of ``${now}``, ``${yesterday}`` and ``${old}`` in a set-up."""
+    hours_ago = {"now": 0, "yesterday": 23, "old": 72}
+    return {
+        name: f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
+        for name, hours in hours_ago.items()
+    }
 
 
 @contextmanager
@@ -16,7 +27,7 @@ def kept(
     cluster: Cluster, mutant: Mutant, base: Path, values: Mapping[str, str] | None = None
 ) -> Iterator[None]:
     """The objects of ``base`` with the mutant's changes and with their status, for the time of the block."""
-    filled = dict(values or {})
+    filled = times() | dict(values or {})
     objects = [
         manifests.fill(one, filled) for one in mutant.changed(manifests.load([base], filled))
     ]

@@ -40,7 +40,7 @@ from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection, example_system
 from tests.conftest import KeptCluster
-from tests.integration.helpers.statuses import kept
+from tests.integration.helpers.statuses import kept, schemaless_crd
 from tests.mutants import fix_proof
 
 pytestmark = pytest.mark.proof
@@ -129,12 +129,7 @@ class Rig:
 
     def applied(self, base: Path, mutant: Mutant) -> AbstractContextManager[None]:
         """Applies a set-up for the duration of the block. It may use ``${now}``, ``${yesterday}`` and ``${old}``."""
-        hours_ago = {"now": 0, "yesterday": 23, "old": 72}
-        times = {
-            name: f"{clock.wall() - timedelta(hours=n):%Y-%m-%dT%H:%M:%SZ}"
-            for name, n in hours_ago.items()
-        }
-        return kept(self.admin, mutant, base, times)
+        return kept(self.admin, mutant, base)
 
     def run(
         self,
@@ -240,26 +235,6 @@ def reader(admin: Cluster, suite: str, folder: Path, stack: ExitStack) -> Cluste
     return cluster
 
 
-def velero_crd(kind: str) -> dict[str, Any]:
-    """A CRD without a schema. As in Velero, the status is not a subresource."""
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    names, version = (
-        {"kind": kind, "plural": f"{kind.lower()}s"},
-        {"name": "v1", "served": True, "storage": True},
-    )
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{names['plural']}.velero.io"},
-        "spec": {
-            "group": "velero.io",
-            "scope": "Namespaced",
-            "names": names,
-            "versions": [version | {"schema": schema}],
-        },
-    }
-
-
 @pytest.fixture(scope="module")
 def rig(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     folder = tmp_path_factory.mktemp("contract")
@@ -269,7 +244,10 @@ def rig(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) ->
     crds = manifests.load(
         [path for system in SYSTEMS.values() for path in system.folder.glob("crd.yaml")]
     )
-    crds += [velero_crd(kind) for kind in ("Schedule", "Backup", "BackupStorageLocation")]
+    crds += [
+        schemaless_crd("velero.io", kind)
+        for kind in ("Schedule", "Backup", "BackupStorageLocation")
+    ]
     crds += [
         crd for crd in manifests.load([PLUGIN_CRDS]) if crd["spec"]["names"]["kind"] == POOLS.kind
     ]

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from datetime import timedelta
 from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, is_ready
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.wait import eventually
+from tests.integration.helpers.statuses import times
 from tests.mutants.setups import certificates
 from tests.properties.helpers.setups import Case
 
@@ -90,7 +89,7 @@ class Lab:
         for claim in self._list([CLAIM]):  # those of StatefulSets outlive them
             self._delete(Key.of(claim))
 
-        self._values = VALUES | certificates() | _times()
+        self._values = VALUES | certificates() | times()
         self._sync(Case(setup).objects(self._values))
         if setup.environment:
             self.environment = setup.environment(self, self._stack)
@@ -202,11 +201,3 @@ def _is_reconciled(obj):
     if obj["kind"] == "PodDisruptionBudget":
         return "conditions" in status
     return True
-
-
-def _times():
-    hours_ago = {"now": 0, "yesterday": 23, "old": 72}
-    return {
-        name: f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
-        for name, hours in hours_ago.items()
-    }

@@ -42,7 +42,8 @@ class GoodCluster:
             s.fixtures / "good.yaml" for s in systems() if s.fixtures.parent.name == system
         ).read_text()
         assert old in text
-        self.objects = list(yaml.safe_load_all(text.replace(old, new)))
+        text = text.replace(old, new).replace("${now}", clock.wall().isoformat())
+        self.objects = list(yaml.safe_load_all(text))
         self.kinds = [
             SimpleNamespace(group=group_of(o), kind=o["kind"], api_version="") for o in self.objects
         ]
