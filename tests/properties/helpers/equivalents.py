@@ -65,7 +65,7 @@ def mappings(value):
     if isinstance(value, list):
         return [mapping for item in value for mapping in mappings(item)]
     if isinstance(value, dict):
-        return [value, *mappings(list(value.values()))]
+        return [value, *mappings([value[key] for key in value if key != "managedFields"])]
     return []
 
 

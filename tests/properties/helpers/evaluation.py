@@ -113,7 +113,7 @@ def _install(replay, patch):
     patch.setattr(clock, "wall", lambda: datetime.fromtimestamp(moment, UTC))
 
     # A recording does not change, so waiting for its workloads is useless.
-    patch.setattr(inventory, "YOUNG", float("-inf"))
+    patch.setattr(inventory, "SETTLE", 0)
 
 
 def reader(admin):

@@ -13,7 +13,11 @@ LESS_DATA = {}
 
 SAME_MEANING = {}
 
-EXPIRY = {}
+EXPIRY = {
+    ("*", "Node.lastHeartbeatTime"): (
+        "the node controller sets Ready to Unknown when heartbeats stop; AVL-LDR-001 checks that it runs"
+    ),
+}
 
 BY_PROPERTY = {
     "less_data_never_helps": LESS_DATA,

@@ -6,7 +6,12 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, is_ready
+from pytest_k8sha.clusters.kube.objects import (
+    condition,
+    controller,
+    is_being_deleted,
+    waiting_reason,
+)
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.statuses import times
@@ -194,7 +199,7 @@ def _is_reconciled(obj):
     status = obj.get("status", {})
     if obj["kind"] == "Pod" and controller(obj):
         is_unschedulable = condition(obj, "PodScheduled").get("status") == "False"
-        has_result = is_ready(obj) or is_unschedulable or status["phase"] != "Pending"
+        has_result = is_unschedulable or waiting_reason(obj) or status["phase"] != "Pending"
         return has_result and not is_being_deleted(obj)
     if obj["apiVersion"] == "apps/v1":
         return "observedGeneration" in status

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import copy
+import json
 import re
 from typing import NamedTuple
 
@@ -89,7 +89,7 @@ def same_meaning_same_verdict(recorded, check):
 
 
 def _written(obj, rewrite):
-    changed = copy.deepcopy(obj)
+    changed = json.loads(json.dumps(obj))
     if rewrite:
         rewrite(changed)
     return repr(changed)  # unlike dictionaries, texts differ in the order of their keys

@@ -78,7 +78,8 @@ class Replay:
                 return _forbidden(resource)
 
         status, content_type, body = self.recording.response(client, request)
-        if resource and (method, status) == ("GET", 200) and JSON in content_type:
+        has_objects = resource and (method, status) == ("GET", 200) and JSON in content_type
+        if has_objects and not (self.variation.forbidden or self.variation.times_out):
             kind = client.discovery.by_plural(target.group, target.resource)
             body = self._varied(json.loads(body), kind, target, query or {})
         return _response(status, content_type, body)
