@@ -41,6 +41,7 @@ from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection, example_system
 from tests.conftest import KeptCluster
 from tests.integration.helpers.statuses import kept, schemaless_crd
+from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS, offline
 from tests.mutants import fix_proof
 
 pytestmark = pytest.mark.proof
@@ -465,17 +466,9 @@ def test_a_paused_velero_schedule(
 # --- a storage system that a project adds with the hook pytest_k8sha_storage_systems ---------------------------------
 
 
-def offline(pool: dict[str, Any]) -> Iterator[str]:
-    state = (pool.get("status") or {}).get("pool_status")
-    if state != "Online":
-        yield f"it is {state or 'of unknown health'}"
-
-
-POOLS = Storage("openebs.io/v1beta3", "DiskPool", "every pool is online", "see its node", offline)
 NOT_SERVED = Storage(
     "example.com/v1", "Vault", "never asked", "this cluster does not serve it", offline
 )
-PLUGIN_CRDS = bundled("fixtures", "crds", "storage-systems.yaml")
 
 
 def test_the_storage_system_of_a_hook(rig: Rig, request: pytest.FixtureRequest) -> None:

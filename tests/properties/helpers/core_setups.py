@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
@@ -9,11 +11,14 @@ from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.systems import tenant_crd, velero
 from tests.integration.helpers import metrics
 from tests.integration.helpers.statuses import schemaless_crd
-from tests.properties.helpers.setups import FIXTURES, Setup, mutants_of
+from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS
+from tests.properties.helpers.setups import FIXTURES, Setup, mutants_of, named_mutants
 
 WORKLOADS = FIXTURES / "workloads"
 TENANTS = FIXTURES / "tenants"
 VELERO_KINDS = ("Schedule", "Backup", "BackupStorageLocation", "VolumeSnapshotLocation")
+CONTROL_PLANE_CHECKS = ["AVL-CRT-001", "AVL-ETC-001", "AVL-ETC-002", "AVL-ETC-003", "AVL-LDR-001"]
+"""Their mutants break the control plane, so they run only on the healthy one."""
 
 MEASURED = """
 apiVersion: apps/v1
@@ -75,7 +80,17 @@ SETUPS = [
     _workloads("entrance", "availability", "entrance"),
     _workloads("references", "references", "references"),
     _workloads("restarts", "restarts", "restarts", pods_keep_running=True),
-    Setup("control-plane", mutants_of("availability", "none")),
+    Setup("control-plane", mutants_of("availability", "none"), checks=CONTROL_PLANE_CHECKS),
+    Setup("dns", mutants_of("serving", "name-server"), [Path(__file__).with_name("dns.yaml")]),
+    Setup("new-nodes", named_mutants("recovery", "new-node-group-has-small-disks")),
+    _workloads(
+        "storage-plugin",
+        "storage",
+        "storage-systems",
+        support=manifests.load([PLUGIN_CRDS]),
+        fixtures={"storage_systems": lambda: [POOLS]},
+    ),
+    Setup("health", mutants_of("health"), [WORKLOADS / "good.yaml"]),
     _tenancy(),
     _usage(),
     Setup(

@@ -36,7 +36,7 @@ RECONCILED = [
 ]
 """The kinds that controllers change after a case is applied."""
 VALUES = {name: name for name in ("tenant", "neighbour", "shop", "velero")}
-VALUES |= {"webhook": "https://127.0.0.1:1/", "webhook-ca": ""}
+VALUES |= {"webhook": "https://127.0.0.1:1/", "webhook-ca": "", "node": "node-0"}
 
 
 class Key(NamedTuple):

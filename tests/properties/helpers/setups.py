@@ -96,7 +96,8 @@ def named_mutants(suite, *names):
 
 
 def _changes_only_objects(mutant):
-    has_own_cluster = mutant.cluster not in ({}, {"members": 1})
+    # These options only keep a mutant away from others that are applied at the same time.
+    has_own_cluster = mutant.cluster not in ({}, {"members": 1}, {"nodes": 1, "zones": 1})
     return not (has_own_cluster or mutant.faults or mutant.contexts or mutant.plan or mutant.spoil)
 
 

@@ -22,10 +22,12 @@ from pytest_k8sha.systems.calico.policy_rules import policy_mistakes
 from pytest_k8sha.systems.cilium import checks as cilium
 from pytest_k8sha.systems.cluster_api import checks as cluster_api
 from pytest_k8sha.systems.external_dns import records
+from pytest_k8sha.systems.flux import checks as flux
 from pytest_k8sha.systems.haproxy import checks as haproxy
 from pytest_k8sha.systems.kamaji import checks as kamaji
 from pytest_k8sha.systems.karmada import checks as karmada
 from pytest_k8sha.systems.keepalived import checks as keepalived
+from pytest_k8sha.systems.kubefed import checks as kubefed
 from pytest_k8sha.systems.prometheus import checks as prometheus
 from pytest_k8sha.systems.submariner import checks as submariner
 from pytest_k8sha.systems.vcluster import checks as vcluster
@@ -297,6 +299,17 @@ def test_the_state_of_an_application_is_read_from_itself(
 ) -> None:
     """Argo CD does not keep the copy in the status of the ApplicationSet up to date."""
     assert GoodCluster("argo_cd", old, new).verdict(argo_cd.check_status) is verdict
+
+
+@pytest.mark.parametrize(
+    ("system", "checks"), [("argo_cd", argo_cd), ("flux", flux), ("kubefed", kubefed)]
+)
+def test_the_last_status_of_a_stopped_controller_does_not_pass(system, checks) -> None:
+    running = GoodCluster(system)
+    stopped = GoodCluster(system, "${now}", "2025-01-01T00:00:00Z")
+
+    assert running.verdict(checks.check_status) is PASSED
+    assert stopped.verdict(checks.check_status) is INCONCLUSIVE
 
 
 def test_an_application_that_the_status_does_not_list_yet_is_found_by_its_owner() -> None:
