@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from pytest_k8sha.cli.git_revision import git, write_entries
+from pytest_k8sha.cli.git_revision import SUBMODULE_MODE, git, write_entries
 
 MAIN_BRANCHES = ("origin/HEAD", "origin/main", "main", "origin/master", "master")
 _LINK_MODE = "120000"
@@ -70,7 +70,11 @@ class Repository:
             if names:
                 tags.append((names[0].removeprefix("tag: "), commit))
 
-        relative = self._relative(paths)
+        # The commit of a submodule is no object of this repository, but the folder around it changes with it.
+        relative = [
+            path.parent if (self.root / path / ".git").exists() else path
+            for path in self._relative(paths)
+        ]
         ids = iter(
             self._object_ids([f"{commit}:./{path}" for _, commit in tags for path in relative])
         )
@@ -98,7 +102,7 @@ class Repository:
     def export(self, commit: str, path: Path, copy: Path) -> Path:
         """Writes a file or folder of a commit to its place below ``copy``, and returns ``path``.
 
-        If a parent of the path is a link in that commit, it writes and returns the link instead.
+        If a parent of the path is a link or a submodule in that commit, it writes and returns that instead.
         """
         relative = path.relative_to(self.root)
         entries = git(
@@ -112,7 +116,7 @@ class Repository:
             entry = git(
                 self.root, "git --literal-pathspecs ls-tree -z {} -- {}", commit, parent
             ).stdout
-            if entry.startswith(_LINK_MODE):
+            if entry.startswith((_LINK_MODE, SUBMODULE_MODE)):
                 write_entries(entry, self.root, copy)
                 return self.root / parent
         return path
@@ -126,7 +130,15 @@ class Repository:
         return ["" if " " in line else line for line in answer.stdout.splitlines()]
 
     def _relative(self, paths: Sequence[Path]) -> list[Path]:
-        return [path.relative_to(self.root) for path in paths if path.is_relative_to(self.root)]
+        """Returns the paths within the repository. Of a path in a submodule, it knows only the submodule."""
+        result = []
+        for path in paths:
+            if path.is_relative_to(self.root):
+                relative = path.relative_to(self.root)
+                parents = reversed(relative.parents[:-1])
+                submodules = (item for item in parents if (self.root / item / ".git").exists())
+                result.append(next(submodules, relative))
+        return result
 
     def _paths(self, template: str, *values: object) -> list[Path]:
         names = git(self.root, template, *values).stdout.split("\0")

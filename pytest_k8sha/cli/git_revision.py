@@ -11,6 +11,8 @@ from pathlib import Path
 from pytest_k8sha.core import commands, processes, temporary
 from pytest_k8sha.core.errors import UsageError
 
+SUBMODULE_MODE = "160000"
+
 
 @contextmanager
 def checked_out(revision: str, paths: Sequence[Path]) -> Iterator[list[Path]]:
@@ -96,6 +98,7 @@ def _check_out(tree: str, root: Path, copy: Path, *, index: Path) -> None:
         env=env,
     )
     git(root, "git checkout-index --all --prefix={}", f"{copy}/", env=env)
+    _write_submodules(git(root, "git ls-tree -z -r {}", tree).stdout, root, copy)
 
 
 def write_entries(entries: str, root: Path, copy: Path) -> None:
@@ -114,6 +117,23 @@ def write_entries(entries: str, root: Path, copy: Path) -> None:
             f"{copy}/",
             env=env,
         )
+    _write_submodules(entries, root, copy)
+
+
+def _write_submodules(entries: str, root: Path, copy: Path) -> None:
+    """Writes each submodule among the entries at its recorded commit. It stays empty if the clone lacks that."""
+    for entry in entries.split("\0"):
+        if not entry.startswith(SUBMODULE_MODE):
+            continue
+
+        description, _, name = entry.partition("\t")
+        _, _, commit = description.split()
+        if not (root / name / ".git").exists():
+            continue
+
+        listing = git(root / name, "git ls-tree -z -r {}", commit, check=False)
+        if listing.stdout:
+            write_entries(listing.stdout, root / name, copy / name)
 
 
 def _environment(index: Path) -> dict[str, str]:

@@ -15,6 +15,15 @@ assumed:
     is: [app.kubernetes.io/managed-by, meta.helm.sh/release-name, meta.helm.sh/release-namespace]
     at: pkg/action/validate.go
     says: the label and the annotations without which Helm refuses to add an existing object to a release
+  plain_http:
+    is: plain-http
+    at: cmd/helm/flags.go pkg/cmd/flags.go
+    since: v3.13.0
+    says: the option for a registry without TLS; `helm dependency build` has it only from v3.17.0
+  lock_file:
+    is: Chart.lock
+    at: pkg/downloader/manager.go
+    says: the file that must list the same dependencies as the chart, in the same order, or Helm refuses to build them
 not_judged:
 - the history of releases that others installed
 - post-renderers, and the options `--force`, `--atomic` and `--reuse-values`

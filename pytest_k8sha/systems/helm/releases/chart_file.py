@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import documents, encoding
 
@@ -66,14 +68,47 @@ def read(chart: Path) -> ChartFile:
     return document.result(chart_file)
 
 
-def _dependencies(chart: Path, document: documents.Document) -> tuple[Dependency, ...]:
-    lock = chart / "Chart.lock"
+def check_lock(chart: Path) -> None:
+    """Raises `FileProblems` if the lock file has other dependencies than the chart. Helm refuses to build them."""
+    document, lock = _dependency_files(chart, _document(chart / NAME))
+    if not lock.is_file():
+        return
 
+    pairs = zip_longest(_entries(document), _entries(_document(lock)))
+    for declared, locked in pairs:
+        if not (declared and locked and _is_in_sync(declared, locked)):
+            name, _, _ = declared or locked
+            update = commands.command("helm dependency update {}", chart)
+            message = f"differs from the chart's dependencies for {name}, so Helm cannot build them; run `{update}`"
+            raise FileProblems([FileProblem(str(lock), 0, "", message)])
+
+
+def _is_in_sync(declared: tuple[str, str, str], locked: tuple[str, str, str]) -> bool:
+    name, version, repository = declared
+    locked_name, locked_version, locked_repository = locked
+
+    # For a repository such as @stable, the lock file has the URL.
+    has_moved = "://" in repository and repository.rstrip("/") != locked_repository.rstrip("/")
+    if name != locked_name or has_moved:
+        return False
+    if not EXACT_VERSION.fullmatch(version):
+        return True  # the build shows whether the locked version is within the range
+
+    normalized = {text.removeprefix("v").partition("+")[0] for text in (version, locked_version)}
+    return len(normalized) == 1
+
+
+def _dependency_files(chart: Path, document: documents.Document) -> tuple[documents.Document, Path]:
+    """Returns the document that lists the dependencies, and their lock file. ``document`` is the Chart.yaml."""
     # A chart with apiVersion v1 has separate files.
     requirements = chart / "requirements.yaml"
     if requirements.is_file():
-        document = _document(requirements)
-        lock = chart / "requirements.lock"
+        return _document(requirements), chart / "requirements.lock"
+    return document, chart / "Chart.lock"
+
+
+def _dependencies(chart: Path, document: documents.Document) -> tuple[Dependency, ...]:
+    document, lock = _dependency_files(chart, document)
 
     locked = _entries(_document(lock)) if lock.is_file() else []
     dependencies = []

@@ -49,6 +49,10 @@ def complete(
     if not missing:
         return chart
 
+    # Nobody can correct the lock file of an earlier version, and Helm does not read that of a dependency.
+    if spare is None and len(parents) == 1:
+        chart_file.check_lock(chart)
+
     # Helm would load an outdated package beside the new one.
     names = {dependency.name for dependency in missing}
     outdated = {subchart.path for subchart in subcharts if subchart.name in names} - set(
@@ -135,7 +139,8 @@ def _with_source(dependency: Dependency, folder: Path, parents: tuple[Path, ...]
         raise UsageError(
             f"the dependency {dependency.name} of the chart {chart_file.read(chart).name} does not exist",
             value=dependency.repository or f"charts/{dependency.name}",
-            remedy="add the chart there, or correct its repository in Chart.yaml",
+            remedy="add the chart there, or correct its repository in Chart.yaml; if it is a Git submodule, check that "
+            "out with its whole history",
         )
 
     # Helm does not build the dependencies of a dependency.
@@ -164,7 +169,7 @@ def _build(wanted: list[Dependency], metadata: chart_file.ChartFile, folder: Pat
     files.write(empty / chart_file.NAME, yaml_io.dump(content))
 
     sources = [dependency.repository for dependency in wanted]
-    access = downloads.repository_options(sources, folder)
+    access = downloads.repository_options(sources, folder, "dependency build")
     argv = commands.argv("helm dependency build {} {}", empty, access)
     downloads.run(
         argv, f"the dependencies of {metadata.name} {metadata.version} cannot be built", sources

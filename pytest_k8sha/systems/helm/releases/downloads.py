@@ -25,6 +25,7 @@ from pytest_k8sha.systems.helm.releases import folders
 
 _TIMEOUT = 300.0
 _LONGEST_MESSAGE = 2000
+_PLAIN_HTTP_SINCE = {"pull": (3, 13), "dependency build": (3, 17)}
 _URL = re.compile(r"\w+://[^\s\"]+")
 _USER = re.compile(r"(?<=://).*@(?!sha256:)", re.DOTALL)
 """The user and the password of a URL. A password that was not encoded can contain any character."""
@@ -58,6 +59,13 @@ def pull(reference: str, folder: Path, *, version: str = "", repo: str = "") -> 
     if not is_url(source):
         source = "@" + reference.partition("/")[0]
 
+    # Helm's --repo does not use the login or the certificates of a repository that was added.
+    added = _added_name(repo)
+    if added:
+        source = f"@{added}"
+        reference = f"{added}/{reference}"
+        repo = ""
+
     # Helm's --repo does not take a registry.
     if repo.startswith("oci://"):
         reference = f"{repo.rstrip('/')}/{reference}"
@@ -79,6 +87,13 @@ def pull(reference: str, folder: Path, *, version: str = "", repo: str = "") -> 
 
     package = next(destination.iterdir())
     return folders.unpack(package, folder, public(reference))
+
+
+def _added_name(url: str) -> str:
+    """Returns the name under which the user has added the repository at a URL; empty if there is none."""
+    if not url or url.startswith("oci://"):
+        return ""
+    return next((str(entry["name"]) for entry in repositories() if _serves(entry, url)), "")
 
 
 def repositories() -> list[dict[str, Any]]:
@@ -106,7 +121,9 @@ def is_in_repository(reference: str) -> bool:
     return any(entry.get("name") == match[1] for entry in repositories())
 
 
-def repository_options(sources: Sequence[str], folder: Path) -> commands.Options:
+def repository_options(
+    sources: Sequence[str], folder: Path, command: str = "pull"
+) -> commands.Options:
     """Returns the options with which Helm reaches these URLs, and repositories of the form ``@NAME``.
 
     Helm gets a private list and cache. Otherwise it would refresh every repository that the user has added.
@@ -122,9 +139,17 @@ def repository_options(sources: Sequence[str], folder: Path) -> commands.Options
 
     # The option applies to every registry of a command.
     registries = [source for source in sources if source.startswith("oci://")]
-    if registries and all(map(is_local_registry, registries)):
+    if registries and all(map(is_local_registry, registries)) and _has_plain_http(command):
         return commands.Options([*flags, "--plain-http"])
     return flags
+
+
+def _has_plain_http(command: str) -> bool:
+    """Whether a command of the user's Helm has the option --plain-http."""
+    from pytest_k8sha.systems.helm.releases.runner import helm_version  # it imports the API client
+
+    major_and_minor = re.findall(r"\d+", helm_version())[:2]
+    return tuple(map(int, major_and_minor)) >= _PLAIN_HTTP_SINCE[command]
 
 
 def _serves(entry: dict[str, Any], source: str) -> bool:

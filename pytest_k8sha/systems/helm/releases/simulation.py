@@ -11,7 +11,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
 
-_NEVER = {"name": "k8sha.dev/no-server", "expression": "false"}
+_NEVER = [
+    {"key": "k8sha.dev/no-server", "operator": "Exists"},
+    {"key": "k8sha.dev/no-server", "operator": "DoesNotExist"},
+]
+"""Expressions that no object meets. Unlike matchConditions, a selector works in every version of Kubernetes."""
 _LOAD_BALANCER = {"loadBalancer": {"ingress": [{"hostname": "load-balancer.invalid"}]}}
 
 
@@ -35,15 +39,24 @@ def disconnect(kind: str, body: Any, query: dict[str, Any]) -> None:
 
     if kind in {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"}:
         for webhook in body.get("webhooks") or ():
-            if (
-                "$patch" not in webhook
-            ):  # with this key, a strategic merge patch deletes the webhook
-                webhook.pop("$setElementOrder/matchConditions", None)
-                webhook["matchConditions"] = [_NEVER]
+            # With the key $patch, a strategic merge patch deletes the webhook.
+            if isinstance(webhook, dict) and "$patch" not in webhook:
+                _select_nothing(webhook)
     elif kind == "CustomResourceDefinition" and value_at(body, "spec.conversion"):
         body["spec"]["conversion"] = {"strategy": "None"}
     elif kind == "APIService":
         query["dryRun"] = "All"  # it is validated, but not stored
+
+
+def _select_nothing(webhook: Object) -> None:
+    """Adds to the chart's own selector, so that the API server still validates that. It refuses a wrong type."""
+    selector = webhook.get("objectSelector") or {}
+    if not isinstance(selector, dict):
+        return
+
+    expressions = selector.get("matchExpressions") or []
+    if isinstance(expressions, list):
+        webhook["objectSelector"] = {**selector, "matchExpressions": [*expressions, *_NEVER]}
 
 
 def volume_for(claim: Object) -> Object:

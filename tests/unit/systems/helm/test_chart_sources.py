@@ -11,7 +11,7 @@ import pytest
 
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, UsageError
-from pytest_k8sha.systems.helm.releases import downloads, values
+from pytest_k8sha.systems.helm.releases import downloads, runner, values
 from pytest_k8sha.systems.helm.releases.configuration import Chart
 from pytest_k8sha.systems.helm.releases.sources import release_name, resolve
 from tests.chart_sources import commit, contents, dependency, git, pack, write, write_chart
@@ -181,3 +181,21 @@ def test_the_errors_of_all_values_files_have_path_and_line(folder):
 
     places = [(problem.path, problem.line) for problem in raised.value.problems]
     assert places == [("syntax.yaml", 2), ("list.yaml", 1), ("missing.yaml", 0)]
+
+
+@pytest.mark.parametrize(
+    ("version", "command", "expected"),
+    [
+        ("3.12.3", "pull", False),
+        ("3.13.0", "pull", True),
+        ("3.16.4", "dependency build", False),
+        ("4.0.0", "dependency build", True),
+    ],
+)
+def test_plain_http_is_passed_only_to_a_helm_that_has_it(
+    folder, monkeypatch, version, command, expected
+):
+    """An older one would reject the whole command."""
+    monkeypatch.setattr(runner, "helm_version", lambda: version)
+    options = downloads.repository_options(["oci://localhost/charts"], folder, command)
+    assert ("--plain-http" in options) is expected
