@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.clusters.verbs.sources import CHART
 from pytest_k8sha.core import commands, yaml_io
+from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 from pytest_k8sha.extension import DeploymentTool, Lazy, PackageFormat, annotations_of
 
@@ -61,9 +62,13 @@ def render(
         command = commands.argv(
             "helm template {} {} --include-crds --skip-tests --values - {}", release, path, flags
         )
-        answer = programs.run(
-            [command], need=f"the Helm chart {path}", stdin=json.dumps(values).encode()
-        )
+        try:
+            answer = programs.run(
+                [command], need=f"the Helm chart {path}", stdin=json.dumps(values).encode()
+            )
+        except ProgramFailed as error:
+            raise ProgramFailed(_masked(str(error), path, values)) from None
+
         objects = manifests.load_text(answer.stdout, f"{path} (helm template)", duplicate_keys=True)
         return [manifest for manifest in objects if _is_installed(manifest)]
 
@@ -79,6 +84,16 @@ def render(
         crd for crd in first if crd["kind"] == _CRD and crd["metadata"]["name"] not in rendered
     ]
     return only_in_first + second
+
+
+def _masked(message: str, chart: Path, values: Mapping[str, Any]) -> str:
+    """Returns a message of Helm without the credentials in the values, which it can quote."""
+    from pytest_k8sha.systems.helm.releases.masking import ValueMask
+
+    mask = ValueMask()
+    mask.learn_values(values)
+    mask.learn_defaults(chart)
+    return mask(message)
 
 
 def _capabilities(client: Requests) -> tuple[str, set[str]]:

@@ -67,6 +67,9 @@ class Helm:
         The release is named after the chart, and goes into the test's namespace. It is removed, with its cluster-wide
         objects, after the test or the fixture that installed it. Raises `ReleaseFailed` and `UsageError`.
         """
+        mask = ValueMask(self._cluster.run)
+        mask.learn_values([values, keywords])  # first, because a traceback shows arguments
+
         folder = self._context.new_folder()
         search = self._context.search_path()
         options = value_files.options(folder, as_list(values), keywords, search)
@@ -79,7 +82,7 @@ class Helm:
         if self._cluster.note_namespace:
             self._cluster.note_namespace(namespace)
 
-        runner = ReleaseRunner(self._cluster, name, namespace, timeout, ValueMask())
+        runner = ReleaseRunner(self._cluster, name, namespace, timeout, mask)
         release = Release(self._context, runner)
         release._install(Configuration(resolved, options), wait=wait)  # noqa: SLF001 - not for tests
         return release
@@ -108,6 +111,8 @@ class Helm:
         ``previous`` and ``previous_values`` are the command's ``--from`` and ``--from-values``. Each of ``values`` is
         tested on its own, and further keywords are values for all of them.
         """
+        ValueMask(self._cluster.run).learn_values(keywords)  # a traceback shows arguments
+
         ids = self._check_ids(skip)
         folder = self._context.new_folder()
         search = self._context.search_path()

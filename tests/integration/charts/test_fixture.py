@@ -76,6 +76,11 @@ def test_a_failure_has_the_message_and_the_event(helm):
         assert text in str(error.value)
 
 
+@pytest.mark.xfail(raises=ReleaseFailed, strict=True)
+def test_a_traceback_is_printed(helm):
+    helm.install("quotes", env=[{"name": "API_TOKEN", "value": "made-up-4711"}])
+
+
 def test_one_line(helm):
     helm.check("new", previous="old")
     with pytest.raises(AssertionError, match="AVL-REL-002"):
@@ -101,14 +106,18 @@ def test_a_users_tests_pass(major, tmp_path):
     charts.write_pair(home.work, charts.variant("shop", files=files))
     for name in ("hook-without-account", "claim-renamed"):
         charts.write(home.work / name, charts.MUTANTS[name], "new")
+    quoting = {"new/templates/no.yaml": "{{ fail (first .Values.env).value }}"}
+    charts.write(home.work / "quotes", charts.variant("quotes", files=quoting), "new")
     (home.work / "values.yaml").write_text("{colour: green, size: 1}")
     (home.work / "test_user.py").write_text(USER_TESTS)
 
     # The variable would otherwise send Helm to another cluster.
     env = {**home.env, "PATH": charts.path_with_helm(major), "HELM_KUBECONTEXT": "production"}
-    command = [sys.executable, "-m", "pytest", f"--k8sha-cluster={charts.CLUSTER}"]
+    command = [sys.executable, "-m", "pytest", "--xfail-tb", f"--k8sha-cluster={charts.CLUSTER}"]
     done = processes.run(command, timeout=COMMAND_TIMEOUT, env=env, cwd=home.work, check=False)
 
     assert done.code == 0, done.stdout + done.stderr
     assert "6 passed" in done.stdout
+    assert "no.yaml" in done.stdout
+    assert "made-up-4711" not in done.stdout
     assert not home.processes()

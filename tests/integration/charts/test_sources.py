@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from pytest_k8sha.core import processes
-from pytest_k8sha.core.errors import K8shaError, ProgramFailed
+from pytest_k8sha.core.errors import FileProblems, K8shaError, ProgramFailed
+from pytest_k8sha.systems.helm.charts import render
 from pytest_k8sha.systems.helm.releases import values
 from pytest_k8sha.systems.helm.releases.sources import resolve
 from pytest_k8sha.systems.helm.upgrades.planning import cases
@@ -112,6 +113,7 @@ def test_an_added_repository_is_used_with_its_login(repository, packages, folder
     before = contents(tmp_path / "helm/HELM_CONFIG_HOME")
 
     assert versions(cases("ours/db", folder, previous="ours/db@1.0.0")) == ("1.0.0", "2.0.0")
+    assert resolve("db", folder, repo=f"{private}/", version="1.0.0").version == "1.0.0"
     assert resolve(f"{private}/db-1.1.0.tgz", folder).version == "1.1.0"
     for source in ("@ours", "alias:ours", private):
         shop = write_chart("shop", dependencies=[dependency("db", "1.x", source)])
@@ -165,6 +167,57 @@ def test_a_lock_outside_the_range_is_an_error(repository, folder):
 
     with pytest.raises(ProgramFailed):
         resolve("shop", folder)
+
+
+@pytest.mark.parametrize("declared", [["1.1.0"], ["1.0.0", "2.0.0"]], ids=["changed", "added"])
+def test_a_lock_that_helm_refuses_is_an_error(repository, folder, declared):
+    """The real release would fail."""
+    run_helm("repo", "add", "ours", repository)
+    write_chart("shop", dependencies=[dependency("db", "1.0.0", repository)])
+    run_helm("dependency", "update", "shop")
+    needs = [dependency("db", item, repository) | {"alias": f"db{item[0]}"} for item in declared]
+    write_chart("shop", dependencies=needs)
+
+    with pytest.raises(ProgramFailed, match="out of sync"):
+        run_helm("dependency", "build", "shop")
+    with pytest.raises(FileProblems):
+        resolve("shop", folder)
+
+
+def test_a_lock_that_helm_wrote_is_accepted(repository, folder):
+    """It has the URL in place of the repository's name, and the version without its prefix."""
+    run_helm("repo", "add", "ours", repository)
+    write_chart("shop", dependencies=[dependency("db", "v1.0.0", "@ours")])
+    run_helm("dependency", "update", "shop")
+    Path("shop/charts/db-1.0.0.tgz").unlink()
+
+    assert rendered(resolve("shop", folder))["db"] == "1.0.0"
+
+
+def test_a_chart_that_is_applied_shows_no_credential():
+    """Helm's error quotes the value."""
+    shop = write_chart("shop")
+    write("shop/templates/no.yaml", "{{ fail .Values.token }}")
+
+    with pytest.raises(ProgramFailed, match=r"no\.yaml") as raised:
+        render(shop, "default", {"token": PASSWORD}, client=None)
+    assert PASSWORD not in str(traceback.format_exception(raised.value))
+
+
+@pytest.mark.parametrize(
+    "template", ["{{ fail .Values.token }}", "{replicas: {{ .Values.token }}}"]
+)
+def test_the_linter_shows_no_credential(tmp_path, template):
+    """Neither Helm's error nor an invalid field is quoted."""
+    write_chart("shop")
+    write("shop/values.yaml", f"token: {PASSWORD}")
+    header = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}\nspec: "
+    write("shop/templates/no.yaml", header + template)
+
+    done = Home(tmp_path).run("lint", "shop")
+
+    assert "shop" in done.stdout + done.stderr
+    assert PASSWORD not in done.stdout + done.stderr
 
 
 def test_an_outdated_package_is_replaced(repository, folder):

@@ -2,54 +2,91 @@
 
 from __future__ import annotations
 
+import json
 import re
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
-
-from yaml import YAMLError
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
-from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.safety.free_text import SENSITIVE
-from pytest_k8sha.core.safety.secret_masks import Masks
+from pytest_k8sha.core.safety.free_text import HARMLESS
+from pytest_k8sha.core.safety.redact import MASK, MIN_SECRET
+from pytest_k8sha.core.safety.secret_masks import LONGEST, Masks
 from pytest_k8sha.core.text import printable
-from pytest_k8sha.core.yaml_io import encoding
+from pytest_k8sha.systems.helm.releases import credentials
+from pytest_k8sha.systems.helm.releases.values import read as read_values
 
-_OBJECT_NAME = re.compile(r"existing|name$", re.IGNORECASE)
-"""Matches values such as ``existingSecret`` and ``secretName``. A message must be able to name the missing object."""
+if TYPE_CHECKING:
+    from pytest_k8sha.core.model import Run
+    from pytest_k8sha.systems.helm.releases.configuration import Configuration
+
+_SHORTEST_WORD = 4
+"""A shorter password would match line numbers and ordinary words."""
 
 
 class ValueMask:
-    """Masks the values with a name such as ``password``, and the secrets in the objects that Helm has sent."""
+    """Masks the values with a name such as ``password``, and the secrets in the objects that Helm has sent.
 
-    def __init__(self) -> None:
+    With a ``run``, the credentials that the user passes are also masked in what pytest reports of a test.
+    """
+
+    def __init__(self, run: Run | None = None) -> None:
+        self._run = run
         self._masks = Masks()
+        self._words: set[str] = set()
+        """Short passwords, which are masked only as whole words."""
+        self._charts: set[Path] = set()
         self._lock = threading.Lock()  # Helm sends objects in parallel
 
     def __call__(self, text: str) -> str:
         with self._lock:
-            return printable(self._masks.text(text))
+            text = self._masks.text(text)
+            for word in self._words:
+                text = re.sub(rf"(?<![\w/-]){re.escape(word)}(?![\w/-])", MASK, text)
+        return printable(text)
+
+    def learn(self, configuration: Configuration) -> None:
+        """Learns the values of a release, including the defaults of its chart."""
+        self.learn_options(configuration.options)
+        self.learn_defaults(configuration.chart.path)
 
     def learn_options(self, options: Iterable[str]) -> None:
         """Learns the values of Helm's options ``--values=FILE`` and ``--set=NAME=VALUE``."""
         for option in options:
             name, _, argument = option.partition("=")
-            values: object = None
             if name == "--values":
-                with suppress(OSError, ValueError, YAMLError):  # Helm reports such a file
-                    values = yaml_io.load_all(encoding.text_of(Path(argument)))
+                self.learn_values(read_values(Path(argument)))
             elif name.startswith("--set"):
-                values = dict(pair.partition("=")[::2] for pair in argument.split(","))
+                self._add(credentials.in_assignments(argument))
 
-            for secret in _sensitive_texts(values, is_sensitive=False):
-                self.learn_object("Secret", {"stringData": {"value": secret}})
+    def learn_values(self, values: object) -> None:
+        """Learns the content of a values file."""
+        found = list(credentials.in_values(values))
+        self._add(found)
+        if self._run is None:
+            return
+
+        for text, is_certain in found:
+            if is_certain and len(text) >= MIN_SECRET:
+                self._run.secret_values[text] = None
+
+    def learn_defaults(self, chart: Path) -> None:
+        """Learns the values.yaml of a chart's folder, and of the subcharts that are folders."""
+        if chart in self._charts:
+            return
+        self._charts.add(chart)
+
+        for file in chart.rglob("values.yaml"):
+            # Below a key such as `auth`, most defaults are plain words, which messages need.
+            found = credentials.in_values(read_values(file))
+            self._add(item for item in found if item.is_certain or re.search(r"\d", item.text))
 
     def learn_object(self, kind: str, body: Any) -> None:
         """Learns the secrets in an object, or in a patch for one."""
-        pod_spec = value_at(body, "spec.template.spec")
+        paths = {"Pod": "spec", "CronJob": "spec.jobTemplate.spec.template.spec"}
+        pod_spec = value_at(body, paths.get(kind, "spec.template.spec"))
         # The API server has not validated the object, so any field may have the wrong type.
         with self._lock, suppress(AttributeError, KeyError, TypeError):
             if kind == "Secret":
@@ -59,18 +96,23 @@ class ValueMask:
             elif pod_spec:
                 self._masks.learn([], [], [{"metadata": {}, "spec": pod_spec}])
 
+    def _add(self, found: Iterable[credentials.Credential]) -> None:
+        for text, is_certain in found:
+            is_setting = HARMLESS.fullmatch(text) and not text.isdigit()
+            if is_certain and not is_setting and _SHORTEST_WORD <= len(text) < MIN_SECRET:
+                with self._lock:
+                    self._words.add(text)
 
-def _sensitive_texts(value: object, *, is_sensitive: bool) -> Iterator[str]:
-    """Yields the strings below each key whose name indicates a credential."""
-    if isinstance(value, dict):
-        for key, item in value.items():
-            if _OBJECT_NAME.search(str(key)):
-                continue
+            for form in _quoted_forms(text):
+                # `Masks` ignores a longer value, such as a keystore.
+                for start in range(0, len(form), LONGEST):
+                    part = form[start : start + LONGEST]
+                    self.learn_object("Secret", {"stringData": {"value": part}})
 
-            has_such_name = bool(SENSITIVE.search(str(key)))
-            yield from _sensitive_texts(item, is_sensitive=is_sensitive or has_such_name)
-    elif isinstance(value, list):
-        for item in value:
-            yield from _sensitive_texts(item, is_sensitive=is_sensitive)
-    elif is_sensitive and isinstance(value, str):
-        yield value
+
+def _quoted_forms(text: str) -> set[str]:
+    """Returns a text as it is, as Helm's toJson writes it, and as the validation of a schema quotes it."""
+    escaped = json.dumps(text, ensure_ascii=False)[1:-1]
+    in_json = re.sub("[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)
+    in_single_quotes = escaped.replace('\\"', '"').replace("'", "\\'")
+    return {text, in_json, in_single_quotes}

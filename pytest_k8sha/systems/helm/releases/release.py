@@ -83,6 +83,8 @@ class Release:
 
         The release keeps its values, and keywords are merged into them. ``values`` replaces them.
         """
+        self._runner.mask.learn_values([values, keywords])  # a traceback shows arguments
+
         if not chart and (version or repo or revision):
             raise UsageError(
                 "version, repo and revision need a chart", remedy="pass it as the first argument"

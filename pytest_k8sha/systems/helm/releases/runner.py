@@ -92,6 +92,8 @@ class ReleaseRunner:
         self.is_installed = False
         """Whether this runner has created the release. Another one may have had the name already."""
         self.revision = 0
+        self.on_stored: Callable[[Write], None] | None = None
+        """Called for each object that Helm has stored, before Helm gets the response."""
 
         self._folder = cluster.private / nonce("helm")
         self._folder.mkdir(mode=0o700)
@@ -106,7 +108,7 @@ class ReleaseRunner:
         self._proxy.write_kubeconfig(self._folder / "kubeconfig", cluster.name)
 
     def install(self, configuration: Configuration) -> Operation:
-        self.mask.learn_options(configuration.options)
+        self.mask.learn(configuration)
         command = commands.argv("helm install {} {}", self.name, configuration.chart.path)
         return self._run([*command, *configuration.options])
 
@@ -114,7 +116,7 @@ class ReleaseRunner:
         self, configuration: Configuration, *, kill_after: Callable[[Write], bool] | None = None
     ) -> Operation:
         """With ``kill_after``, Helm gets SIGKILL after the first write that matches, as in a cancelled CI job."""
-        self.mask.learn_options(configuration.options)
+        self.mask.learn(configuration)
         # Without any values, Helm would reuse those of the last revision.
         command = commands.argv(
             "helm upgrade {} {} --reset-values", self.name, configuration.chart.path
@@ -211,6 +213,9 @@ class ReleaseRunner:
         self.mask.learn_object(write.key.kind, write.sent)
         if not write.is_stored:
             return
+
+        if self.on_stored:
+            self.on_stored(write)
 
         if self._kill_after and self._program and self._kill_after(write):
             self._operation.is_killed = True

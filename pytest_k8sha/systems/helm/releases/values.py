@@ -14,6 +14,8 @@ from pytest_k8sha.core.files import write
 from pytest_k8sha.core.yaml_io import documents, encoding
 from pytest_k8sha.systems.helm.releases import downloads, folders
 
+__tracebackhide__ = True  # pytest would show the arguments, which have the values
+
 Values = str | Path | Mapping[str, Any]
 """A values file, or its content."""
 
@@ -42,6 +44,17 @@ def options(
     if problems:
         raise FileProblems(problems)
     return tuple(commands.options(values=paths))
+
+
+def read(file: Path) -> list[object]:
+    """Returns the documents of a values file without validating it: its text if it has none, or nothing."""
+    try:
+        text = encoding.read(file)
+    except FileProblems:
+        return []
+
+    parsed = documents.parse(text, str(file), [], duplicate_keys=True)
+    return [document for document, _ in parsed] or [text]
 
 
 def _checked_file(name: str | Path, folder: Path, search: Sequence[Path]) -> Path:

@@ -1,0 +1,103 @@
+"""Finds the credentials in the values of a chart, by the names under which they appear."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from decimal import Decimal
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from pytest_k8sha.core.safety.free_text import SENSITIVE
+from pytest_k8sha.core.safety.redact import is_credential
+
+_FURTHER_NAMES = re.compile(
+    r"(dsn|salt|cookie|connection.?string|webhook(.?url)?|dockerconfigjson|(?<!topology)key|(?<!by)pass)$",
+    re.IGNORECASE,
+)
+_OBJECT_NAME = re.compile(r"existing|name$", re.IGNORECASE)
+"""Matches values such as ``existingSecret`` and ``secretName``. A message must be able to name the missing object."""
+_ASSIGNMENT = re.compile(
+    r"""(?<![\w.-])([\w.-]+)(?=["']?[ \t]*[=:][ \t]*("[^"\n]+"|'[^'\n]+'|[^\s;&]{1,8192}))"""
+)
+"""Matches ``NAME=VALUE`` and ``NAME: VALUE`` in a command line, a connection string or a configuration file."""
+_OPTION = re.compile(r"(?<!\S)(--[\w.-]+) +([^\s-]\S*)")
+_URL_PASSWORD = re.compile(r"://[^\s/:@]*:(\S+)@")
+
+
+class Credential(NamedTuple):
+    text: str
+    is_certain: bool
+    """Whether its own name says so, like ``password``. Others are only below a key such as ``auth``."""
+
+
+def in_values(
+    value: object, name: str = "", *, is_below_sensitive: bool = False
+) -> Iterator[Credential]:
+    """Yields the credentials at or below a value that has the key ``name``."""
+    names_object = bool(_OBJECT_NAME.search(name))
+    is_sensitive = not names_object and (is_below_sensitive or _is_sensitive(name))
+
+    if isinstance(value, Mapping):
+        for key, item in _named_items(value):
+            yield from in_values(item, key, is_below_sensitive=is_sensitive)
+    elif isinstance(value, list | tuple):
+        for previous, item in pairwise([None, *value]):
+            follows_option = isinstance(previous, str) and re.fullmatch(r"-[\w.-]+", previous)
+            key = str(previous) if follows_option else name
+            yield from in_values(item, key, is_below_sensitive=is_sensitive)
+    elif is_sensitive:
+        for text in _printed_forms(value):
+            yield Credential(text, is_credential(name))
+
+    if isinstance(value, str):
+        yield from _in_text(value)
+
+
+def in_assignments(argument: str) -> Iterator[Credential]:
+    """Yields the credentials in the argument of Helm's option ``--set``."""
+    path = ""
+    for part in re.split(r"(?<!\\),", argument):
+        # A part without a key continues a list, or a password whose comma is not escaped.
+        text = part
+        if "=" in part:
+            path, _, text = part.partition("=")
+
+        *parents, name = re.sub(r"\[\d+]", "", path).split(".")
+        # The name that belongs to env[0].value can be in another option, or in a file.
+        is_sensitive = name == "value" or any(map(_is_sensitive, parents))
+        unescaped = re.sub(r"\\(.)", r"\1", text.strip("{}"))
+        yield from in_values([text, unescaped], name, is_below_sensitive=is_sensitive)
+
+
+def _is_sensitive(name: str) -> bool:
+    return is_credential(name) or bool(SENSITIVE.search(name) or _FURTHER_NAMES.search(name))
+
+
+def _named_items(mapping: Mapping[Any, object]) -> Iterator[tuple[str, object]]:
+    """Yields each item with its name. In an environment variable or a header, that is beside the value."""
+    for key, item in mapping.items():
+        name = key
+        if key in {"value", "values", "data", "content"}:
+            name = mapping.get("name") or mapping.get("key") or key
+        yield str(name), item
+
+
+def _printed_forms(value: object) -> list[str]:
+    if isinstance(value, str):
+        return [value]
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        return []
+
+    # Helm reads each number of a file as a float, which a template prints as 1.2345678e+07.
+    mantissa, _, _ = f"{Decimal(str(value)).normalize():e}".partition("e")
+    return [str(value), f"{value:,}", f"{mantissa}e+"]
+
+
+def _in_text(text: str) -> Iterator[Credential]:
+    for name, value in (*_ASSIGNMENT.findall(text), *_OPTION.findall(text)):
+        if _is_sensitive(name) and not _OBJECT_NAME.search(name):
+            yield Credential(value.strip("\"'"), is_credential(name))
+
+    for password in _URL_PASSWORD.findall(text):
+        yield Credential(password, is_certain=True)
