@@ -13,6 +13,7 @@ import click
 from pytest_k8sha.cli import console, options, recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.text import one_line
+from pytest_k8sha.reports import chart_versions
 from pytest_k8sha.reports.labels import listed, plural
 
 if TYPE_CHECKING:
@@ -81,6 +82,8 @@ def accept(
     covers objects that are created there later. An id gets one for its object. Neither covers a further permission or
     port. FINDING is the id of a finding, or of a check that has one finding. Without an argument, the findings that are
     not accepted are listed with their ids, and so are inconclusive subjects, which you can accept in the same way.
+
+    For a problem of `k8sha chart`, each exception names one object, its field, and the versions of the chart.
 
     With --all, each exception lists the objects that have its cause today. The output names what cannot be accepted.
     """
@@ -310,8 +313,11 @@ def _for_problems(
 
     rules = []
     for (_, _, field, value), group in (open_groups or groups).items():
-        if field == "object" and group[0].call:
-            # An exception for the caller would replace the one for another of its calls.
+        # An exception for the caller would replace the one for another of its calls.
+        is_call = field == "object" and group[0].call
+        # One for the cause would cover every later break of the chart.
+        is_chart = chart_versions.of(group[0].findings[0])
+        if is_call or is_chart:
             for problem in group:
                 rules += [rule_for(finding, model, **terms) for finding in problem.findings]
         else:

@@ -11,9 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import copies, threshold
-from pytest_k8sha.reports.exceptions.rules import Rule, rule_for_objects, rule_for_subjects
-from pytest_k8sha.reports.findings import all_inconclusive_subjects
+from pytest_k8sha.reports import chart_versions, copies, threshold
+from pytest_k8sha.reports.exceptions.rules import (
+    Rule,
+    rule_for,
+    rule_for_objects,
+    rule_for_subjects,
+)
+from pytest_k8sha.reports.findings import all_inconclusive_subjects, index
 from pytest_k8sha.reports.missing_rights import missing_right, open_question
 from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.rules.judge import CONTROL
@@ -39,6 +44,7 @@ def rules(model: ReportModel, **terms: Any) -> list[Rule]:
     ``model`` has the existing exceptions applied. ``terms`` are the date, the reason and the owner.
     """
     candidates = [*open_problems(model), *open_problems(_without_rehearsals(model))]
+    candidates = [problem for problem in candidates if not chart_versions.of(problem.findings[0])]
     problem_ids = {problem.id for problem in candidates if not problem.suggestion}
     by_cause = grouped(
         ((problem.cause, problem.cluster, problem.id not in problem_ids), problem)
@@ -49,9 +55,21 @@ def rules(model: ReportModel, **terms: Any) -> list[Rule]:
     for (_, _, is_suggestion), group in by_cause.items():
         result.append(rule_for_objects(group, only_suggestions=is_suggestion, **terms))
 
-    by_check = grouped(((o.check, o.cluster), o) for o in open_subjects(model))
+    subjects = [subject for subject in open_subjects(model) if not chart_versions.of(subject)]
+    by_check = grouped(((o.check, o.cluster), o) for o in subjects)
     result += [rule_for_subjects(group, model, **terms) for group in by_check.values()]
-    return result
+    return result + _for_charts(model, terms)
+
+
+def _for_charts(model: ReportModel, terms: dict[str, Any]) -> list[Rule]:
+    """Returns an exception for each open finding of a chart, which names its object, cause code and versions."""
+    findings = [finding for problem in open_problems(model) for finding in problem.findings]
+    distinct = index([*findings, *open_subjects(model)]).values()
+    return [
+        rule_for(finding, model, **terms)
+        for finding in distinct
+        if chart_versions.of(finding) and not finding.accepted
+    ]
 
 
 def _without_rehearsals(model: ReportModel) -> ReportModel:

@@ -30,6 +30,7 @@ def covering(
 ) -> list[Rule]:
     """Returns the exceptions that cover a finding, expired or not. The date of the first one applies. ``peers`` are the
     findings of the same check, cluster and run."""
+    rules = [rule for rule in rules if not rule.versions or rule.has_versions_of(offender)]
     if problem and not problem.suggestion:
         rules = [rule for rule in rules if not rule.only_suggestions]
 

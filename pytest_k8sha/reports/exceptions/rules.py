@@ -25,7 +25,7 @@ from pydantic import (
 
 from pytest_k8sha.core.plan_file import Date, Part
 from pytest_k8sha.core.yaml_io import models
-from pytest_k8sha.reports import connections, legacy_findings, narrowing
+from pytest_k8sha.reports import chart_versions, connections, legacy_findings, narrowing
 from pytest_k8sha.reports.findings import (
     INCONCLUSIVE,
     Offender,
@@ -116,6 +116,10 @@ class Rule(FindingPattern):
     findings: _Optional[list[FindingPattern]] = Field(
         [], description="with problem: permissions, ports, other causes"
     )
+    versions: _Optional[str] = Field(
+        "",
+        description="only for these versions of a chart, such as 1.0.0 to 2.0.0; * stands for any text",
+    )
 
     @model_validator(mode="after")
     def _one_kind(self) -> Rule:
@@ -149,7 +153,15 @@ class Rule(FindingPattern):
     def label(self) -> str:
         """A short name for messages, such as ``single-replica on prod: namespace shop``."""
         where = f" on {self.cluster}" if self.cluster else ""
-        return f"{self.check or self.problem}{where}: {self.scope}"
+        label = f"{self.check or self.problem}{where}: {self.scope}"
+        if self.versions:
+            return ", ".join(filter(None, [label, self.code, f"chart {self.versions}"]))
+        return label
+
+    def has_versions_of(self, offender: Offender) -> bool:
+        """Whether it applies to the chart versions of a finding. Without ``versions``, it applies to all."""
+        pattern = _pattern(stable(self.versions) or "*")
+        return pattern.fullmatch(stable(chart_versions.of(offender))) is not None
 
     def names(self, problem: Problem | Case, offender: Offender) -> bool:
         """Whether it is an exception for this problem, of which ``offender`` is a finding."""
@@ -262,7 +274,7 @@ class Rule(FindingPattern):
     def same_finding(self, other: Rule) -> bool:
         """Whether two exceptions are for the same finding or problem, whatever their dates, owners and reasons."""
         keys = _PROBLEM_KEYS - {"findings"} | {"check", "cluster", "uid", "subject", "subjects"}
-        if any(getattr(self, key) != getattr(other, key) for key in keys):
+        if any(getattr(self, key) != getattr(other, key) for key in (*keys, "versions")):
             return False
         if self.code and other.code:
             return self.code == other.code
@@ -309,7 +321,15 @@ def rule_for(
     """Returns an exception for one finding. On a cluster that k8sha did not create, it is tied to the cluster's UID."""
     uid = _uid(offender.cluster, model)
     keys = dict(_pattern_of(offender, offender.cause))
-    return Rule(**keys, cluster=offender.cluster, uid=uid, reason=reason, owner=owner, until=until)
+    return Rule(
+        **keys,
+        cluster=offender.cluster,
+        uid=uid,
+        reason=reason,
+        owner=owner,
+        until=until,
+        versions=chart_versions.of(offender),
+    )
 
 
 def rule_for_subjects(chosen: Sequence[Offender], model: ReportModel, **keys: Any) -> Rule:

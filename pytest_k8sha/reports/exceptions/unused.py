@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import exposure
+from pytest_k8sha.reports import chart_versions, exposure
 from pytest_k8sha.reports.coverage import Coverage
 from pytest_k8sha.reports.exceptions.rules import Rule, legacy_patterns
 from pytest_k8sha.reports.findings import (
@@ -74,8 +74,11 @@ def _why_no_finding(rule: Rule, model: ReportModel, applicable: list[Rule]) -> s
     foreign = rule.cluster in foreign_clusters(model)
     for result in results:
         for offender in of_result(result, foreign=foreign):
-            if rule.fits(offender, foreign=foreign):
-                return f"{offender.subject} fails for another cause: {offender.cause}"
+            if not rule.fits(offender, foreign=foreign):
+                continue
+            if not rule.has_versions_of(offender):
+                return f"{offender.subject} fails for other versions: {chart_versions.of(offender)}"
+            return f"{offender.subject} fails for another cause: {offender.cause}"
 
     return _why_subject_did_not_fail(rule, Coverage(results))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.reports import legacy_findings
+from pytest_k8sha.reports import chart_versions, legacy_findings
 from pytest_k8sha.reports.findings import BINDINGS, Offender
 
 
@@ -21,8 +21,9 @@ def problem_object(finding: Offender, scope: str) -> ObjectRef:
     if scope == "namespace" and (namespace := _namespace(finding, finding.object)):
         return ObjectRef.for_namespace(namespace)
     # The finding of a budget belongs to the one workload that the budget covers.
-    if finding.object.kind == "PodDisruptionBudget" and len(finding.related) == 1:
-        return finding.related[0]
+    workloads = [ref for ref in finding.related if ref.kind != chart_versions.KIND]
+    if finding.object.kind == "PodDisruptionBudget" and len(workloads) == 1:
+        return workloads[0]
     return finding.object
 
 
