@@ -159,6 +159,9 @@ def test_the_mutants_have_no_other_finding(broken):
     assert reported
 
     for finding in reported:
+        if finding["code"] == "upgrade-fails":  # it follows from the mutant's own finding
+            continue
+
         found = finding["subject"], finding["code"], finding["seen"]
         assert any(each.matches(*found) for each in expected), found
 

@@ -73,7 +73,7 @@ def findings(history: History) -> Iterator[Finding]:
         for write in step.operation.writes:
             if is_conflict(write, step.before):
                 yield conflict(history, step, write)
-            elif write.is_stored and write.key in autoscaled:
+            elif write.is_stored and write.key in autoscaled and write.key not in step.replaced:
                 yield from _reset(history, step, write, Key.of(autoscaled[write.key]))
 
 

@@ -28,6 +28,14 @@ class UpgradeCase:
     manifests: tuple[Path, ...] = ()
     """Objects that the release needs or manages, such as a Secret or the custom resources of an operator."""
     timeout: float = TIMEOUT
+    keeps_old_values: bool = False
+    """Whether the new version gets a values file of the old one, which the chart has since changed or removed."""
+
+    @property
+    def versions(self) -> str:
+        """The versions of the chart, such as ``1.0.0 to 2.0.0``."""
+        new = self.new.chart.version
+        return f"{self.old.chart.version} to {new}" if self.old else new
 
     def __str__(self) -> str:
         return f"{self.release} with {self.values_name}" if self.values_name else self.release

@@ -13,6 +13,7 @@ from pytest_k8sha.systems.helm.upgrades import (
     autoscalers,
     deletions,
     notes,
+    placeholders,
     pods,
     refusals,
     repetition,
@@ -104,16 +105,20 @@ def _record_tables(judge: Judge, histories: list[History]) -> None:
     ],
 )
 def judge_steps(judge: Judge, release_histories: list[History]) -> None:
-    """Installs the old version, upgrades, repeats the upgrade, rolls back and uninstalls.
+    """Installs the old version, upgrades, repeats the upgrade, rolls back, uninstalls, and installs the new one.
 
     It fails for a step that Helm does not complete, and names the field, the object or the hook. It
-    is inconclusive if the old version cannot be installed, or a refusal depends on the test cluster.
+    is inconclusive if the old version cannot be installed, a refusal depends on the test cluster, or
+    an object moves to an API of another project whose CRD the cluster lacks.
     """
     for history in release_histories:
         seen = "Helm completed its steps."
+        if history.rejects_old_values:
+            seen = "the chart stops the upgrade on purpose."
         if history.is_simulated:
             seen += f" {notes.SIMULATED}"
-        record(judge, history, refusals.findings(history), StepName, seen)
+        findings = [*refusals.findings(history), *placeholders.findings(history)]
+        record(judge, history, findings, StepName, seen)
 
     _record_tables(judge, release_histories)
 
@@ -145,6 +150,8 @@ def judge_deletions(judge: Judge, release_histories: list[History]) -> None:
 
     It fails for a deleted claim, CRD or namespace, for a deleted object that a pod template still
     names, and for a claim that pods leave for an empty one. What an uninstall deletes is only listed.
+    After a refused upgrade, it replaces the refused object and upgrades again. It is inconclusive if
+    the upgrade still fails.
     """
     for history in release_histories:
         seen = "no claim, CRD or used object is deleted"
@@ -199,7 +206,8 @@ def judge_pods(judge: Judge, release_histories: list[History]) -> None:
 
     It fails for a pod that is refused, lacks a Secret or ConfigMap, or does not become ready, and
     for a Service that loses its endpoints. It is inconclusive if a pod fits no node of the test
-    cluster, or its image cannot be pulled. A simulated pod is ready as soon as it has a node.
+    cluster, needs node labels that the old version does not, or its image cannot be pulled. A simulated
+    pod is ready as soon as it has a node.
     """
     for history in release_histories:
         seen = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, owner_of
+from pytest_k8sha.clusters.kube.objects import is_being_deleted, owner_of, value_at
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads.pod_references import references
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State, pods_of
@@ -35,6 +35,15 @@ _KEEP_OLD = (
     "it has the annotation helm.sh/resource-policy: keep, and have users upgrade through that version. Helm 3 "
     "cannot roll back to it."
 )
+_READ_OLD_VALUES = (
+    "Users keep their values when they upgrade. Read the old value too, or stop the upgrade with Helm's function "
+    "fail if it is set."
+)
+_ORPHAN = (
+    "Keep the refused field as it was. Or tell users to delete the StatefulSet with kubectl's option --cascade=orphan, "
+    "which keeps its claims, and record that with `k8sha accept`."
+)
+_KEEP_SPEC = "Keep the claim's spec as it was, and let users choose the new one with a value."
 
 
 def deleted(step: Step) -> list[Key]:
@@ -51,10 +60,15 @@ def deleted(step: Step) -> list[Key]:
 
 
 def findings(history: History) -> Iterator[Finding]:
+    upgrade = history.step(StepName.UPGRADE)
+    if upgrade and not upgrade.succeeded and not history.rejects_old_values:
+        yield from _of_failed_upgrade(history, upgrade)
+    elif upgrade and upgrade.replaced:
+        yield history.skipped(None, "no rollback was tested, because an object had to be replaced")
+
     kinds_lost_earlier: set[str] = set()
     for step in history.completed(*STEPS):
         is_rollback = step.name is StepName.ROLLBACK
-        remedy = _KEEP_NEW if is_rollback else _KEEP_OLD
 
         for key in _with_data(step):
             # If the upgrade has renamed an object, the rollback deletes the new one for the same cause.
@@ -64,7 +78,10 @@ def findings(history: History) -> Iterator[Finding]:
                 kinds_lost_earlier.add(key.kind)
 
             code, loss = _LOSSES[key.kind]
-            yield history.failed(key, f"the {step.name} deletes it with {loss}", code, remedy)
+            text = f"the {step.name} deletes it with {loss}"
+            if step.replaced:
+                text = f"once users replace {history.names(step.replaced)}, {text}"
+            yield history.failed(key, text, code, _remedy(history, step, key))
 
         users = grouped((needed, workload) for workload, needed in pods.deleted_while_used(step))
         for key, workloads in users.items():
@@ -77,6 +94,32 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _abandoned_claims(history, step)
 
 
+def _of_failed_upgrade(history: History, step: Step) -> Iterator[Finding]:
+    """Yields what an exception for the failure must not hide."""
+    for write in step.operation.refusals:
+        causes = value_at(write.answer, "details.causes") or ()
+        is_in_spec = any(cause.get("field", "").startswith("spec") for cause in causes)
+        if write.status == 422 and is_in_spec and write.key in step.before.all(CLAIM):
+            code, loss = _LOSSES[CLAIM]
+            text = f"its change is refused, and users who replace it lose {loss}"
+            yield history.failed(write.key, text, code, _KEEP_SPEC)
+
+    text = "the upgrade fails, so what it deletes is unknown; remedy: resolve the finding of AVL-REL-001"
+    yield history.inconclusive(None, text, "upgrade-fails")
+
+
+def _remedy(history: History, step: Step, key: Key) -> str:
+    """Returns the remedy for a deleted object that holds data."""
+    if step.name is StepName.ROLLBACK:
+        return _KEEP_NEW
+
+    owner = owner_of(step.before.objects[key])
+    replaced = {(other.kind, other.name) for other in step.replaced}
+    if (owner.get("kind"), owner.get("name")) in replaced:
+        return _ORPHAN
+    return _READ_OLD_VALUES if history.case.keeps_old_values else _KEEP_OLD
+
+
 def _with_data(step: Step) -> list[Key]:
     """Returns the deleted objects that hold data. The claim of an ephemeral volume is meant to end with its pod."""
     keys = [key for key in deleted(step) if key.kind in _LOSSES]
@@ -84,24 +127,39 @@ def _with_data(step: Step) -> list[Key]:
 
 
 def _abandoned_claims(history: History, step: Step) -> Iterator[Finding]:
-    """Yields the claims that still exist, while the pods have moved to new, empty ones."""
+    """Yields the claims that still exist, while the pods have moved to new, empty volumes."""
     mounted = _mounted_claims(step.after)
     empty = sorted(mounted - step.before.objects.keys())
-    if not empty:
-        return
+    remedy = _READ_OLD_VALUES if history.case.keeps_old_values else _KEEP_NAMES
 
     for key in sorted(_mounted_claims(step.before) - mounted - set(deleted(step))):
-        text = f"after the upgrade no pod mounts it, and pods start with the empty {history.names(empty)}"
-        yield history.failed(key, text, "claim-abandoned", _KEEP_NAMES)
+        if empty:
+            text = f"after the upgrade no pod mounts it, and pods start with the empty {history.names(empty)}"
+            yield history.failed(key, text, "claim-abandoned", remedy)
+        elif _has_pods_without_claims(step, key):
+            text = "after the upgrade no pod mounts it, and its workload runs without any claim"
+            yield history.failed(key, text, "claim-abandoned", remedy)
+
+
+def _has_pods_without_claims(step: Step, claim: Key) -> bool:
+    """Whether a workload that mounted a claim still runs and mounts none, as when an emptyDir takes its place."""
+    before = _claims_by_workload(step.before)
+    after = _claims_by_workload(step.after)
+    return any(claim in before.get(key, ()) and not claims for key, claims in after.items())
 
 
 def _mounted_claims(state: State) -> set[Key]:
-    claims = set()
+    return {claim for claims in _claims_by_workload(state).values() for claim in claims}
+
+
+def _claims_by_workload(state: State) -> dict[Key, set[Key]]:
+    """Returns the claims that the pods of each workload mount. It omits a workload without pods."""
+    claims: dict[Key, set[Key]] = {}
     for key, workload in state.workloads().items():
         for pod in pods_of(workload, state.all("Pod").values()):
             if not is_being_deleted(pod):
                 needed = [
                     pods.key_of(reference, key.namespace) for reference in references(pod["spec"])
                 ]
-                claims |= {claim for claim in needed if claim.kind == CLAIM}
+                claims.setdefault(key, set()).update(item for item in needed if item.kind == CLAIM)
     return claims

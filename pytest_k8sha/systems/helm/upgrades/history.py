@@ -9,6 +9,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed, one_line, plural_of
+from pytest_k8sha.reports import chart_versions
 from pytest_k8sha.systems.helm.upgrades.rendering import Rendering
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 
@@ -39,11 +40,13 @@ class History:
     definitions: dict[Key, Object | None] = field(default_factory=dict, repr=False)
     """What the cluster has, after the upgrade, of each definition that has changed in crds/."""
     placeholders: list[str] = field(default_factory=list)
-    """The kinds of other projects for which a definition without a schema was created."""
+    """The kinds of other projects for which a definition without a schema was created, as ``KIND.GROUP``."""
     observations: list[Observation] = field(default_factory=list)
     """On real nodes: the requests, the data and the managed workloads in the upgrade and the rollback."""
     error: str = ""
     """What ended the steps early, other than a failure of Helm."""
+    rejects_old_values: bool = False
+    """Whether the new version refuses the old values on purpose, before it changes anything."""
 
     def step(self, name: StepName) -> Step | None:
         return next((step for step in self.steps if step.name is name), None)
@@ -62,6 +65,8 @@ class History:
             return ""
         if self.case.old is None:
             return f"there is nothing to upgrade from: {self.case.why_no_old}"
+        if self.rejects_old_values:
+            return "the new version rejects these values, and changes nothing"
         if self.step(StepName.UPGRADE):
             return "the upgrade failed"
         return "the old version could not be installed"
@@ -89,17 +94,27 @@ class History:
     def failed(self, key: Key | None, text: str, code: str, remedy: str = "") -> Finding:
         code = self.stable(code)
         return Finding.failed(
-            self.ref(key), self._seen(text), code=code, remedy=self.stable(remedy)
+            self.ref(key),
+            self._seen(text),
+            code=code,
+            remedy=self.stable(remedy),
+            related=[self._versions],
         )
 
     def inconclusive(self, key: Key | None, text: str, code: str) -> Finding:
-        return Finding.inconclusive(self.ref(key), self._seen(text), code=code)
+        return Finding.inconclusive(
+            self.ref(key), self._seen(text), code=code, related=[self._versions]
+        )
 
     def skipped(self, key: Key | None, text: str) -> Finding:
         return Finding.skipped(self.ref(key), self._seen(text))
 
     def passed(self, key: Key | None, text: str) -> Finding:
         return Finding.passed(self.ref(key), self._seen(text))
+
+    @property
+    def _versions(self) -> ObjectRef:
+        return ObjectRef.for_name(self.case.versions, chart_versions.KIND)
 
     def _seen(self, text: str) -> str:
         if self.case.values_name not in text:

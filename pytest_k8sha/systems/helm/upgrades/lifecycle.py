@@ -10,16 +10,23 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
+from pytest_k8sha.clusters.kube.objects import annotations_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, KindNotServed
 from pytest_k8sha.systems.helm.releases import simulation
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
+from pytest_k8sha.systems.helm.releases.node_pools import NodePools
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION, State, hook_events
 from pytest_k8sha.systems.helm.releases.runner import Operation, ReleaseRunner, helm_version
-from pytest_k8sha.systems.helm.upgrades import autoscalers, placeholders, refusals, stale_crds
+from pytest_k8sha.systems.helm.upgrades import (
+    autoscalers,
+    guards,
+    placeholders,
+    refusals,
+    stale_crds,
+    workarounds,
+)
 from pytest_k8sha.systems.helm.upgrades.history import History
-from pytest_k8sha.systems.helm.upgrades.rendering import render
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 from pytest_k8sha.whatif.change.manifests import Key
 
@@ -28,6 +35,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.plugin.release_context import ReleaseContext
     from pytest_k8sha.systems.helm.releases.configuration import Configuration
     from pytest_k8sha.systems.helm.upgrades.case import UpgradeCase
+    from pytest_k8sha.systems.helm.upgrades.rendering import Rendering
 
 
 class UpgradeTester:
@@ -36,7 +44,7 @@ class UpgradeTester:
     def __init__(self, context: ReleaseContext) -> None:
         self._context = context
         self._cluster = context.cluster
-        self._mask = ValueMask()
+        self._mask = ValueMask(self._cluster.run)
 
     def run(self, cases: Iterable[UpgradeCase]) -> list[History]:
         version = helm_version()
@@ -51,16 +59,20 @@ class UpgradeTester:
         return histories
 
     def _run_case(self, history: History) -> None:
-        if history.case.old:
+        case = history.case
+        self._mask.learn(case.new)
+        if case.old:
             with self._release(history) as release:
-                release.upgrade_from(history.case.old)
+                release.upgrade_from(case.old)
 
-        if not history.step(StepName.UPGRADE):
+        if case.keeps_old_values:  # nobody installs the new version with those
+            return
+
+        # An upgrade can rely on what the old version has created, such as a CRD, so it does not prove an install.
+        upgrade = history.step(StepName.UPGRADE)
+        if upgrade is None or upgrade.runs:
             with self._release(history) as release:
-                release.install_new(with_further_steps=True)
-        elif history.completed(StepName.UPGRADE) and _installs_differently(history):
-            with self._release(history) as release:
-                release.install_new(with_further_steps=False)
+                release.install_new(with_further_steps=upgrade is None)
 
     @contextmanager
     def _release(self, history: History) -> Iterator[_Release]:
@@ -70,26 +82,16 @@ class UpgradeTester:
         history.namespaces.append(namespace)
 
         runner = ReleaseRunner(self._cluster, case.release, namespace, case.timeout, self._mask)
+        nodes = NodePools(self._cluster, runner.objects)
+        runner.on_stored = nodes.after_write
         try:
-            yield _Release(self._context, runner, history)
+            yield _Release(self._context, runner, history, nodes)
         finally:
             with self._context.teardown_of(f"release {case.release}"):
                 runner.remove()
+                nodes.delete_pods()
             with self._context.teardown_of(f"namespace {namespace}"):
                 self._cluster.delete_namespace(namespace, wait=False)
-
-
-def _installs_differently(history: History) -> bool:
-    """Whether a first install of the new version does something that the upgrade has not shown."""
-    if history.new.error:
-        return True
-
-    # A pre-install hook runs before any other object exists. A post-install hook may not have run at all.
-    for manifest in history.new.templates():
-        events = hook_events(manifest)
-        if "pre-install" in events or ("post-install" in events and "post-upgrade" not in events):
-            return True
-    return False
 
 
 def _unvalidated(configuration: Configuration) -> Configuration:
@@ -103,16 +105,21 @@ def _unvalidated(configuration: Configuration) -> Configuration:
 class _Release:
     """The steps of one release."""
 
-    def __init__(self, context: ReleaseContext, runner: ReleaseRunner, history: History) -> None:
+    def __init__(
+        self, context: ReleaseContext, runner: ReleaseRunner, history: History, nodes: NodePools
+    ) -> None:
         self._context = context
         self._cluster = context.cluster
         self._runner = runner
         self._history = history
+        self._nodes = nodes
         self._new = history.case.new
         self._state = State()
         self._scaled: set[Key] = set()
         # Renderings are compared, so all get the same kinds, whatever the release defines meanwhile.
-        self._render = partial(render, runner, kinds=self._cluster.client.discovery.kinds)
+        self._render = partial(
+            guards.render_with_required_apis, runner, kinds=self._cluster.client.discovery.kinds
+        )
 
     def upgrade_from(self, old: Configuration) -> None:
         with self._rendering():
@@ -121,19 +128,26 @@ class _Release:
             return
 
         observe = self._observer()
-        upgrade = observe(partial(self._upgrade, StepName.UPGRADE))
+        upgrade = observe(self._upgrade_with_workarounds)
         has_crds_folder = any(
             document.is_in_crds_folder for document in self._history.new.documents
         )
-        if has_crds_folder or not upgrade.succeeded:
+        was_refused = upgrade.replaced or not upgrade.succeeded
+        if has_crds_folder or was_refused or self._history.placeholders:
             self._history.old = self._render(old)
             self._read_definitions()
+
+        if self._history.case.keeps_old_values and not upgrade.operation.has_revision:
+            self._history.rejects_old_values = guards.rejects_values(
+                self._runner, self._new, self._cluster.kinds
+            )
 
         if upgrade.runs:
             self._upgrade(StepName.REPEAT)
             self._test()
 
-        if self._runner.revision > 1:
+        # The rollback of a replaced object would be refused for the same field.
+        if self._runner.revision > 1 and not upgrade.replaced:
             roll_back = partial(self._runner.rollback, 1)
             rollback = observe(partial(self._step, StepName.ROLLBACK, roll_back))
             if upgrade.runs and rollback.runs:
@@ -203,6 +217,26 @@ class _Release:
         configuration = _unvalidated(self._new) if name is StepName.REPEAT else self._new
         return self._step(name, partial(self._runner.upgrade, configuration), configuration)
 
+    def _upgrade_with_workarounds(self) -> Step:
+        """Upgrades. After a refusal it goes on as users do, because Helm deletes objects only at the end."""
+        step = self._upgrade(StepName.UPGRADE)
+        while not step.succeeded:
+            to_replace = workarounds.replaceable(step)
+            to_adopt = workarounds.adoptable(step)
+            if {*to_replace, *to_adopt} <= {*step.replaced, *step.adopted}:
+                break
+
+            for key in to_replace:
+                workarounds.delete(self._runner, step.after, key)
+            for key in to_adopt:
+                workarounds.adopt(self._runner, step.after, key)
+
+            refused = step
+            refused.name = StepName.REFUSED_UPGRADE
+            step = self._step(StepName.UPGRADE, partial(self._runner.upgrade, self._new), self._new)
+            step.continue_from(refused, replaced=to_replace, adopted=to_adopt)
+        return step
+
     def _read_definitions(self) -> None:
         """Reads them by name, because a hook or an operator may have created some that Helm has never written."""
         definitions = self._cluster.resource("apiextensions.k8s.io/v1", DEFINITION)
@@ -248,24 +282,51 @@ class _Release:
         start = clock.now()
         operation = command()
 
-        foreign = []
-        if configuration and not operation.succeeded and not operation.has_revision:
-            rendering = self._render(configuration)
-            if self._create_placeholders(
-                placeholders.definitions_for(rendering, self._cluster.kinds)
-            ):
-                operation = command()
-            foreign = self._foreign(rendering.templates(with_definitions=True))
+        # With a new API, the chart can render further objects that need a placeholder.
+        templates: list[Object] = []
+        while configuration and not operation.succeeded and not operation.has_revision:
+            self._cluster.client.discovery.forget()  # Helm may have created the files of crds/
+            rendering = self._render(configuration, kinds=self._cluster.kinds)
+            if not self._create_placeholders(self._missing_definitions(name, rendering)):
+                templates = rendering.templates(with_definitions=True)
+                break
+            operation = command()
 
+        added_nodes = self._nodes.take_added()
         not_ready = []
         if operation.succeeded and name not in {StepName.TEST, StepName.UNINSTALL}:
             not_ready = self._runner.monitor.await_workloads(self._runner.timeout)
 
         before = self._state
         self._state = self._runner.objects.read()
-        step = Step(name, operation, before, self._state, clock.now() - start, not_ready, foreign)
+        step = Step(
+            name,
+            operation,
+            before,
+            self._state,
+            clock.now() - start,
+            not_ready,
+            added_nodes=added_nodes,
+        )
+        self._find_obstacles(step, templates)
         self._history.steps.append(step)
         return step
+
+    def _missing_definitions(self, name: StepName, rendering: Rendering) -> list[Object]:
+        """Returns the placeholders that a step may get."""
+        later = self._render(self._new) if name is StepName.OLD_INSTALL else None
+        definitions = placeholders.definitions_for(rendering, self._cluster.kinds, later)
+        old = self._history.case.old
+        if not (definitions and old and name is StepName.UPGRADE):
+            return definitions
+
+        # If an object leaves an API that really exists, the new one is most likely misspelt.
+        doubtful = {
+            placeholders.kind_of(after)
+            for before, after in placeholders.moved(self._render(old), rendering)
+            if placeholders.kind_of(before) not in self._history.placeholders
+        }
+        return [item for item in definitions if placeholders.defined_kind(item) not in doubtful]
 
     def _create_placeholders(self, definitions: list[Object]) -> bool:
         """Returns whether it created any. On an existing cluster, a missing definition is a result."""
@@ -274,24 +335,25 @@ class _Release:
 
         for definition in definitions:
             self._runner.objects.create(definition)
-            self._history.placeholders.append(definition["spec"]["names"]["kind"])
+            self._history.placeholders.append(placeholders.defined_kind(definition))
         self._cluster.await_kinds(definitions)
         return True
 
-    def _foreign(self, templates: list[Object]) -> list[Key]:
-        """Returns the objects of the templates that exist, but not as a part of this release."""
-        foreign = []
+    def _find_obstacles(self, step: Step, templates: list[Object]) -> None:
+        """Records the objects whose kind is not served, and those that exist but not as a part of this release."""
         for manifest in templates:
-            try:
-                resource = self._cluster.resource(manifest["apiVersion"], manifest["kind"])
-            except KindNotServed:
-                continue
-            if hook_events(manifest) or not Key.of(manifest).name:
+            key = Key.of(manifest)
+            if hook_events(manifest) or not key.name:
                 continue
 
-            namespace = manifest["metadata"].get("namespace") or self._runner.namespace
-            existing = resource.find(name_of(manifest), namespace)
+            namespace = key.namespace or self._runner.namespace
+            try:
+                resource = self._cluster.resource(manifest["apiVersion"], key.kind)
+            except KindNotServed:
+                step.unserved[key._replace(namespace=namespace)] = manifest["apiVersion"]
+                continue
+
+            existing = resource.find(key.name, namespace)
             owner = annotations_of(existing or {}).get("meta.helm.sh/release-namespace")
             if existing and owner != self._runner.namespace:
-                foreign.append(Key.of(existing))
-        return foreign
+                step.foreign.append(Key.of(existing))

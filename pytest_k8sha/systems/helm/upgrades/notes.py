@@ -59,6 +59,10 @@ def notes(history: History) -> Iterator[str]:
     for step in history.completed(StepName.UNINSTALL):
         yield from _of_uninstall(history, step)
 
+    selectors = {labels for step in history.steps for labels in step.added_nodes.values()}
+    for labels in sorted(selectors):
+        yield f"Simulated nodes were added for the pods that select {labels}."
+
     yield from _of_templates(history)
     if history.placeholders:
         kinds = listed(sorted(set(history.placeholders)))
@@ -66,18 +70,26 @@ def notes(history: History) -> Iterator[str]:
 
 
 def _of_upgrade(history: History, step: Step) -> Iterator[str]:
+    if step.replaced:
+        yield f"The upgrade succeeds only after deleting {history.names(step.replaced)}. No rollback was tested."
+    if step.adopted:
+        yield f"The upgrade succeeds only after adding {history.names(step.adopted)} to the release."
+
     templates = differences.changed_templates(step)
     manual = [key for key in templates if is_manual(step.after.objects[key])]
     restarted = [key for key in templates if key not in manual]
     if len(restarted) == 1:
-        yield f"The upgrade restarts {history.names(restarted)} ({listed(templates[restarted[0]], 1)})."
+        change = history.mask(listed(templates[restarted[0]], 1))
+        yield f"The upgrade restarts {history.names(restarted)} ({change})."
     elif restarted:
         yield f"The upgrade restarts {history.names(restarted)}."
     if manual:
         yield f"The new pods of {history.names(manual)} were not tried: updates are paused or use OnDelete."
 
     serving = step.before.workloads("CronJob") | step.before.of_release("Service", "Ingress")
-    removed = [key for key in deletions.deleted(step) if key in serving]
+    removed = [
+        key for key in deletions.deleted(step) if key in serving and key not in step.replaced
+    ]
     if removed:
         yield f"The upgrade deletes {history.names(removed)}."
 

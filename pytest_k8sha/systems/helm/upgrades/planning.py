@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from pytest_k8sha.clusters.verbs.sources import read as read_manifests
@@ -14,6 +14,7 @@ from pytest_k8sha.systems.helm.releases import chart_file, folders, sources
 from pytest_k8sha.systems.helm.releases.configuration import Chart, Configuration
 from pytest_k8sha.systems.helm.releases.values import Values
 from pytest_k8sha.systems.helm.releases.values import options as values_options
+from pytest_k8sha.systems.helm.releases.values import read as read_values
 from pytest_k8sha.systems.helm.upgrades.case import TIMEOUT, UpgradeCase
 from pytest_k8sha.systems.helm.upgrades.input_errors import InputErrors
 from pytest_k8sha.systems.helm.upgrades.previous_version import Finder, Previous
@@ -50,6 +51,8 @@ def cases(
     timeout: float = TIMEOUT,
 ) -> list[UpgradeCase]:
     """Returns a case for each of ``values``, or else for each ``ci/*values.yaml``, or else for the defaults.
+
+    Users keep their values, so the old content of each changed or removed ``ci`` file is a further case.
 
     A library chart has no case. For the previous version, ``previous_values`` replace the values of each case, and
     ``previous_options`` replace ``options``. For a local chart, ``repo`` has the previous version.
@@ -113,7 +116,37 @@ def cases(
             timeout=timeout,
         )
         planned.append(case)
+
+    # With values of its own for the previous version, the caller says how users migrate.
+    if earlier.chart and override is None:
+        for variant in _outdated_ci_files(earlier.chart, variants, with_removed=not values):
+            kept, _ = _old_configuration(earlier, variant, None, (), folder)
+            if kept:
+                case = replace(
+                    planned[0],
+                    old=Configuration(kept.chart, (*kept.options, *old_options)),
+                    new=Configuration(new, (*kept.options, *options)),
+                    why_no_old="",
+                    values_name=variant.name,
+                    keeps_old_values=True,
+                )
+                planned.append(case)
     return planned
+
+
+def _outdated_ci_files(
+    old: Chart, variants: list[_Variant], *, with_removed: bool
+) -> list[_Variant]:
+    """Returns the ``ci`` files of the previous version that the variants have with other values, or lack."""
+    current = {variant.in_chart: variant.file for variant in variants}
+    outdated = []
+    for file in filter(Path.is_file, _ci_files(old.path)):
+        in_chart = file.relative_to(old.path)
+        successor = current.get(in_chart)
+        is_outdated = read_values(file) != read_values(successor) if successor else with_removed
+        if is_outdated:
+            outdated.append(_Variant(f"the old {in_chart}", in_chart=in_chart))
+    return outdated
 
 
 def _is_library(path: Path) -> bool:

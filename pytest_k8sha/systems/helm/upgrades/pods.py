@@ -76,9 +76,26 @@ def findings(history: History) -> Iterator[Finding]:
                 context = f"it is not ready after the {step.name}"
                 yield of_failure(history, failure, context, failure.code, failure.remedy)
 
+        if step.name is StepName.UPGRADE:
+            yield from _new_node_labels(history, step)
+
         yield from _missing_objects(history, step)
         if step.name is not StepName.NEW_INSTALL and not step.not_ready:
             yield from _services(history, step)
+
+
+def _new_node_labels(history: History, step: Step) -> Iterator[Finding]:
+    """Yields the workloads that fit none of the nodes on which the old version runs."""
+    for key, labels in step.added_nodes.items():
+        # A new DaemonSet without nodes has no pods that could be pending.
+        if key.kind == "DaemonSet" and key not in step.before.objects:
+            continue
+
+        text = (
+            f"after the upgrade its pods need nodes with {labels}, which the old version does not need; remedy: "
+            "correct the selector, or if your users have such nodes, record that with `k8sha accept`"
+        )
+        yield history.inconclusive(key, text, "new-node-labels")
 
 
 def _missing_objects(history: History, step: Step) -> Iterator[Finding]:

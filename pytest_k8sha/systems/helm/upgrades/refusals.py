@@ -43,6 +43,10 @@ _UPGRADE_BACK = (
     "Keep the object in the templates. Or tell users of Helm 3 to upgrade to the old version instead of rolling back, "
     "and record that with `k8sha accept`."
 )
+_SERVE_API = (
+    "Correct its apiVersion and kind. If another project defines them, pass that CRD with --apply. The chart's own CRD "
+    "must exist first: an install creates it from crds/, and before an upgrade users must apply it."
+)
 _REPLACE_HOOK = "Add before-hook-creation to its annotation helm.sh/hook-delete-policy."
 _HOOK_ORDER = (
     "Helm runs pre-install and pre-upgrade hooks before it writes the other objects. Give the hook its own copy of "
@@ -66,6 +70,8 @@ def findings(history: History) -> Iterator[Finding]:
             yield from _of_old_version(history, step)
         elif step.succeeded:
             yield from _premature_hooks(history, step)
+        elif step.name is StepName.UPGRADE and history.rejects_old_values:
+            yield history.skipped(None, history.why_not_upgraded)
         elif not _follows_from_another_fault(history, step):
             yield from _causes(history, step)
 
@@ -122,7 +128,13 @@ def _causes(history: History, step: Step) -> Iterator[Finding]:
                 key, f"{text}; remedy: use a cluster without it", "not-owned"
             )
 
-    if operation.refusals or operation.failed_hooks or step.foreign:
+    for key, api_version in step.unserved.items():
+        text = (
+            f"the {step.name} fails, because the cluster does not serve {key.kind} as {api_version}"
+        )
+        yield history.failed(key, text, f"api-not-served:{api_version}", _SERVE_API)
+
+    if operation.refusals or operation.failed_hooks or step.foreign or step.unserved:
         return
 
     kept = _kept_by_upgrade(history) if step.name is StepName.ROLLBACK else []
@@ -207,7 +219,8 @@ def _of_write(history: History, step: Step, write: Write) -> Finding:
 def _remedy(history: History, step: Step, write: Write) -> str:
     """Returns the remedy for a refused object; empty for that of the check."""
     outdated_kinds = {key.name for key in history.definitions}
-    if step.name is StepName.UPGRADE and write.kind.qualified in outdated_kinds:
+    is_upgrade = step.name in {StepName.UPGRADE, StepName.REFUSED_UPGRADE}
+    if is_upgrade and write.kind.qualified in outdated_kinds:
         return stale_crds.REMEDY
     if write.status != 422 or write.key not in step.before.objects:
         return ""
@@ -221,7 +234,7 @@ def _describe(history: History, key: Key, field: str, reason: str) -> str:
 
     text = f"{field}: {reason}"
     changes = _changes(history, key, field.removeprefix("spec."))
-    return f"{text} ({listed(changes, 2)})" if changes else text
+    return f"{text} ({history.mask(listed(changes, 2))})" if changes else text
 
 
 def _changes(history: History, key: Key, name: str) -> list[str]:

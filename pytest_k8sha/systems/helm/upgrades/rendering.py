@@ -55,6 +55,8 @@ class Rendering:
 
     documents: list[Document]
     error: str = ""
+    added_apis: tuple[str, ...] = ()
+    """What ``.Capabilities.APIVersions`` had besides the APIs of the cluster."""
 
     def templates(self, *, with_definitions: bool = False) -> list[Object]:
         """Returns the objects of the templates, hooks included."""
@@ -79,9 +81,14 @@ def objects_of(documents: Iterable[Document]) -> list[Object]:
     return [obj for document in documents for obj in document.objects]
 
 
-def render(runner: ReleaseRunner, configuration: Configuration, kinds: list[Kind]) -> Rendering:
+def render(
+    runner: ReleaseRunner,
+    configuration: Configuration,
+    kinds: list[Kind],
+    added_apis: tuple[str, ...] = (),
+) -> Rendering:
     """Renders a chart for the runner's release, for a cluster that serves these kinds."""
-    apis = set()
+    apis = set(added_apis)
     for kind in kinds:
         apis |= {kind.api_version, f"{kind.api_version}/{kind.kind}"}
 
@@ -97,9 +104,9 @@ def render(runner: ReleaseRunner, configuration: Configuration, kinds: list[Kind
         [*command, *configuration.options], env=runner.environment, timeout=300, check=False
     )
     if answer.code:
-        runner.mask.learn_options(configuration.options)
+        runner.mask.learn(configuration)
         return Rendering([], runner.mask(answer.stderr.strip()) or f"exit code {answer.code}")
-    return Rendering(list(split(answer.stdout)))
+    return Rendering(list(split(answer.stdout)), added_apis=added_apis)
 
 
 def split(output: str) -> Iterator[Document]:

@@ -22,6 +22,7 @@ class StepName(StrEnum):
     RETRY = "upgrade after an interrupted one"
     UNINSTALL = "uninstall"
     NEW_INSTALL = "install of the new version"
+    REFUSED_UPGRADE = "attempt to upgrade"
 
 
 @dataclass
@@ -34,6 +35,14 @@ class Step:
     not_ready: list[PodFailure] = field(default_factory=list)
     foreign: list[Key] = field(default_factory=list)
     """If Helm failed before its first write: the objects of the chart that exist outside the release."""
+    unserved: dict[Key, str] = field(default_factory=dict)
+    """Likewise, the objects whose kind the cluster does not serve, with their apiVersion."""
+    added_nodes: dict[Key, str] = field(default_factory=dict)
+    """The workloads for which simulated nodes were added, with the labels that they select."""
+    replaced: list[Key] = field(default_factory=list)
+    """The objects that were deleted after a refused attempt. ``before`` is the state before the first attempt."""
+    adopted: list[Key] = field(default_factory=list)
+    """The objects that were marked as a part of the release after a refused attempt."""
 
     @property
     def succeeded(self) -> bool:
@@ -43,3 +52,15 @@ class Step:
     def runs(self) -> bool:
         """Whether Helm succeeded, and no pod failed for a cause in the chart."""
         return self.succeeded and all(failure.depends_on_cluster for failure in self.not_ready)
+
+    def continue_from(self, refused: Step, *, replaced: list[Key], adopted: list[Key]) -> None:
+        """Makes this step cover a refused attempt too, which has already changed the other objects."""
+        self.before = refused.before
+        self.replaced = [*refused.replaced, *replaced]
+        self.adopted = [*refused.adopted, *adopted]
+        self.added_nodes |= refused.added_nodes
+
+        stored = [write for write in refused.operation.writes if write.is_stored]
+        self.operation.writes[:0] = stored
+        # The second time, a hook finds the objects that the refused attempt has written.
+        self.operation.missing[:0] = refused.operation.missing

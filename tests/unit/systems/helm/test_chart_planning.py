@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
 import yaml
 
 from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.systems.helm.releases import chart_file
 from pytest_k8sha.systems.helm.upgrades.planning import cases
-from tests.chart_sources import commit, git, pack, write, write_chart
+from tests.chart_sources import commit, dependency, git, pack, write, write_chart
 
 
 @pytest.fixture(autouse=True)
@@ -119,11 +121,43 @@ def test_each_version_has_its_own_ci_files(folder):
     for name in ("a-values.yaml", "b-values.yaml", "other.yaml", "._a-values.yaml"):
         write(f"shop/ci/{name}", "a: new")
 
-    existing, added = cases("shop", folder)
+    existing, added, _ = cases("shop", folder)
 
     assert (values_of(existing.old), values_of(existing.new)) == ({"a": "old"}, {"a": "new"})
     assert (added.values_name, added.old) == ("ci/b-values.yaml", None)
     assert added.why_no_old
+
+
+def test_a_changed_or_removed_ci_file_is_also_tested_with_its_old_content(folder):
+    """A new comment is no change."""
+    for name in ("changed", "commented", "removed"):
+        write(f"old/ci/{name}-values.yaml", f"a: {name}")
+    write("shop/ci/changed-values.yaml", "b: new")
+    write("shop/ci/commented-values.yaml", "a: commented # why")
+
+    planned = cases(write_chart("shop"), folder, previous=write_chart("old"))
+
+    kept = [case for case in planned if case.keeps_old_values]
+    assert [values_of(case.new) for case in kept] == [{"a": "changed"}, {"a": "removed"}]
+    assert all(case.old.options == case.new.options for case in kept)
+
+
+@pytest.mark.parametrize(("submodule", "chart"), [("shop/charts/db", "."), ("vendor", "db")])
+def test_a_submodule_has_the_commit_of_the_previous_version(folder, submodule, chart):
+    """The subchart is the submodule, or a link into it. Its change alone is an upgrade."""
+    write_chart("shop", dependencies=[dependency("db", "*", "")])
+    Path("shop/charts").mkdir()
+    if submodule == "vendor":
+        Path("shop/charts/db").symlink_to("../../vendor/db")
+
+    for version in ("1.0.0", "2.0.0"):
+        write_chart(Path(submodule, chart), version, name="db")
+        with chdir(submodule):
+            commit()
+        commit(f"v{version}")
+
+    (case,) = cases("shop", folder)
+    assert chart_file.read(case.old.chart.path / "charts/db").version == "1.0.0"
 
 
 def test_a_version_without_ci_files_gets_the_new_ones(folder):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted
@@ -35,7 +36,8 @@ class Observer:
 
     def observe(self, run_step: Callable[[], Step]) -> Step:
         """Runs a step. Adds an observation to the history if the pods are ready before and after it."""
-        earlier = [step for step in self._history.steps if step.name is not StepName.TEST]
+        ignored = {StepName.TEST, StepName.REFUSED_UPGRADE}
+        earlier = [step for step in self._history.steps if step.name not in ignored]
         if not all(map(_is_ready, earlier)):
             return run_step()
 
@@ -55,6 +57,10 @@ class Observer:
             self._await_termination()
             changes = managed.await_changes(step)
             requests = traffic.finish(step)
+
+        if step.replaced:
+            reason = "objects were deleted after a refusal, which can interrupt any request"
+            requests = [replace(item, why_skipped=reason, reasons={}) for item in requests]
 
         observation = Observation(step.name, requests, self._data.read(), changes)
         self._history.observations.append(observation)
