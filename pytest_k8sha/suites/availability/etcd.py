@@ -41,9 +41,10 @@ def look(etcd: Etcd) -> list[Look]:
         reply = Look(member, url)
         try:
             reply.status = etcd.status(member)
-            reply.members = etcd.members(member)
-            reply.alarms = etcd.alarms(member)
-            etcd.healthy(member)
+            if not reply.status.learner:  # a learner refuses these requests
+                reply.members = etcd.members(member)
+                reply.alarms = etcd.alarms(member)
+                etcd.healthy(member)
             if not reply.status.quota:
                 reply.status = replace(reply.status, quota=etcd.quota(member))
         except K8shaError as error:

@@ -47,7 +47,7 @@ def answered(looks: list[Look]) -> bool:
 def check_members(cluster: Cluster, judge: Judge) -> None:
     """The check reads the status, the member list and the alarms of each etcd member, and makes a
     quorum read on it. It also fails for a member that is in the member list, and has never started
-    or does not respond.
+    or does not respond, and for a learner, which does not vote.
     """
     members = look(cluster.etcd)
     if judge.control(answered(members), "a member of etcd reports its status"):
@@ -64,6 +64,10 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
         summary = "; ".join(problems) or _describe(reply)
         remedy = "read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`"
         code = "member-unreachable" if reply.problem else "member-unhealthy"
+        if reply.status and reply.status.learner and not problems:
+            yield _learner(subject, reply.status.member)
+            continue
+
         yield Finding.that(
             not problems, subject, summary, rule=_MEMBER_RULE, remedy=remedy, code=code
         )
@@ -71,6 +75,17 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
     # An endpoint without a status is reported above, and may be any of the listed members.
     if all(reply.status for reply in looks):
         yield from _judge_absent_members(looks)
+
+
+def _learner(subject: ObjectRef, member_id: str) -> Finding:
+    promote = commands.command("etcdctl member promote {}", member_id)
+    return Finding.failed(
+        subject,
+        "it runs as a learner, which does not vote",
+        rule=_MEMBER_RULE,
+        remedy=f"when it has caught up with the leader, run `{promote}` against a voting member",
+        code="member-is-learner",
+    )
 
 
 def _member_ids(reply: Look) -> frozenset[str]:
@@ -91,7 +106,7 @@ def _member_problems(reply: Look, leaders: set[str], *, lists_differ: bool) -> l
         other_leaders = ", ".join(sorted(leaders - {status.leader}))
         problems.append(f"it follows {status.leader}, and others {other_leaders}")
 
-    if lists_differ:
+    if lists_differ and reply.members:
         names = ", ".join(member.name or member.id for member in reply.members)
         problems.append(f"its member list differs: {names}")
     return problems

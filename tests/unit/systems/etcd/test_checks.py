@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -60,6 +61,18 @@ def three(*, learners: int = 0, count: int = 3) -> list[etcd.Look]:
 
 def bad(found: list[etcd.Look], judge: object) -> list[str]:
     return [f"{one.subject}: {one.seen}" for one in judge(found) if one.is_failed]  # type: ignore[operator]
+
+
+def test_a_running_learner_is_to_be_promoted_and_is_asked_only_for_its_status() -> None:
+    """etcd refuses the other requests on a learner."""
+    *voters, learner = three(count=4, learners=1)
+    client = SimpleNamespace(urls=[learner.url], status=lambda _: learner.status)
+
+    findings = member_checks.judge_members([*voters, *etcd.look(client)])
+
+    (failure,) = (finding for finding in findings if finding.is_failed)
+    assert failure.code == "member-is-learner"
+    assert "etcdctl member promote 4" in failure.remedy
 
 
 def test_three_that_agree_are_well() -> None:
