@@ -78,6 +78,14 @@ def container_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
     return (pod.get("status") or {}).get("containerStatuses") or []
 
 
+def long_running_statuses(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Returns the statuses of a pod's containers and native sidecars."""
+    init_containers = value_at(pod, "spec.initContainers") or []
+    sidecars = {c["name"] for c in init_containers if c.get("restartPolicy") == "Always"}
+    init_statuses = value_at(pod, "status.initContainerStatuses") or []
+    return [*container_statuses(pod), *(s for s in init_statuses if s["name"] in sidecars)]
+
+
 def container_states(pod: Mapping[str, Any], state: str) -> list[dict[str, Any]]:
     """Returns the details of each container in one state: ``waiting``, ``running`` or ``terminated``."""
     states = (status.get("state") or {} for status in container_statuses(pod))
@@ -96,5 +104,5 @@ def waiting_reason(pod: Mapping[str, Any]) -> str:
 
 
 def restart_count(pod: Mapping[str, Any]) -> int:
-    """Returns the total number of restarts of a pod's containers."""
-    return sum(status.get("restartCount", 0) for status in container_statuses(pod))
+    """Returns the total number of restarts of a pod's containers and native sidecars."""
+    return sum(status.get("restartCount", 0) for status in long_running_statuses(pod))

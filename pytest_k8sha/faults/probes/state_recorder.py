@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.clusters.kube.objects import labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of, restart_count, value_at
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
@@ -50,7 +50,6 @@ class PodState:
         meta = pod["metadata"]
         spec = pod.get("spec") or {}
         status = pod.get("status") or {}
-        containers = status.get("containerStatuses") or []
         return cls(
             uid=str(meta["uid"]),
             namespace=str(meta["namespace"]),
@@ -59,7 +58,7 @@ class PodState:
             labels=meta.get("labels") or {},
             ready=is_ready(pod),
             leaving=bool(meta.get("deletionTimestamp")),
-            restarts=sum(int(c.get("restartCount") or 0) for c in containers),
+            restarts=restart_count(pod),
             address=str(status.get("podIP") or ""),
             trouble=trouble(pod),
         )

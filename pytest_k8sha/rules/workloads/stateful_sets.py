@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import container_statuses
+from pytest_k8sha.clusters.kube.objects import long_running_statuses
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.model import Inventory, Workload, is_ready, require
@@ -38,7 +38,7 @@ RESTARTS = 5
     needs_cluster="pods and claims",
 )
 def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
-    """No container may have restarted more than 5 times."""
+    """No container or native sidecar may have restarted more than 5 times."""
     require(
         [workload for workload in inventory.scalable if workload.kind == "StatefulSet"],
         "running StatefulSet",
@@ -81,7 +81,7 @@ def _pod_problems(inventory: Inventory, workload: Workload) -> Iterator[tuple[st
         yield "pods-not-ready", f"{ready} of {workload.replicas} pods are ready"
 
     for pod in pods:
-        for container in container_statuses(pod):
+        for container in long_running_statuses(pod):
             restarts = int(container.get("restartCount") or 0)
             if restarts > RESTARTS:
                 text = f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times"
