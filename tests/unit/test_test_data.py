@@ -36,6 +36,8 @@ FILES = {
     "yamls.go": f"const (\n\tLime_yaml = `---\n{CRD.replace('KIND', 'Lime')}`\n)\n",
     "examples/a.yaml": "# unchanged\r\na: 1",
     "examples/more/b.yaml": "b: 2\n",
+    "examples/index.yaml": "tests:\n- input: more/b.yaml\n",
+    "examples/outside.yaml": "input: ../../abc/error.html\n",
     "error.html": "<html>Sign in to the proxy</html>",
 }
 TABLE = """
@@ -111,6 +113,15 @@ def test_an_incomplete_download_fails_and_replaces_nothing(download, tmp_path, o
     before = contents(tmp_path / "data")
     assert download(TABLE.replace(old, new)) == 1
     assert contents(tmp_path / "data") == before
+
+
+def test_the_files_that_an_index_names_are_downloaded(download, tmp_path):
+    assert download(TABLE.replace("{a,more/b}", "index") + 'follow = "input"') == 0
+    assert set(contents(tmp_path / "data/samples/v1")) == {"index.yaml", "more/b.yaml"}
+
+
+def test_an_index_cannot_name_a_file_outside_its_repository(download):
+    assert download(TABLE.replace("{a,more/b}", "outside") + 'follow = "input"') == 1
 
 
 def test_each_source_is_pinned_to_a_commit():

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, labels_of, value_at
+from pytest_k8sha.clusters.kube.status_fields import status_fields
 
 Object = dict[str, Any]
 
@@ -16,9 +17,11 @@ PHASES = ("phase", "state", "health", "status")
 """The fields of a status in which controllers put one word."""
 ERRORS = ("error", "attachError", "detachError")
 START_TIMES = ("startTime", "startTimestamp", "startedAt")
-END_TIMES = ("completionTime", "completionTimestamp", "finishedAt", "stoppedAt")
-PARTS = ("parents", "ancestors", "listeners")
-"""The lists of a status whose items have conditions of their own, as in the Gateway API."""
+END_TIMES = ("completionTime", "completionTimestamp", "finishedAt", "stoppedAt", "terminationTime")
+PARTS = ("parents", "ancestors", "listeners", "ingress")
+"""The lists of a status whose items have conditions of their own, as in the Gateway API and OpenShift's Route."""
+FIELDS = "statusFields"
+"""The key under which the summary of a status has its `status_fields`. An empty status lacks it."""
 SCHEDULE_LABELS = ("/schedule-name", "/scheduled-backup")
 """The endings of the labels with which a run names its schedule, if that is not its owner."""
 
@@ -30,6 +33,7 @@ _STATUS = (*PHASES, *START_TIMES, *END_TIMES, "reason", "message", "observedGene
 _CONDITION = ("type", "status", "reason", "message", "severity", "lastTransitionTime")
 _STOPPED = ("Halted", "Stopped", "Paused", "Suspended", "Inactive")
 """The values with which a spec asks for an object not to run."""
+_BOOLEANS = {"true": "True", "false": "False"}
 _SWITCHES = ("true", "True", "on", "")
 
 
@@ -99,6 +103,8 @@ def _status(status: Object) -> Object:
         key: status[key] for key in _STATUS if isinstance(status.get(key), str | int)
     }
     summary["conditions"] = _conditions(status)
+    if any(value or value is False for key, value in status.items() if key != "observedGeneration"):
+        summary[FIELDS] = status_fields(status)
 
     health = value_at(status, "health.status")
     if isinstance(health, str):
@@ -110,7 +116,8 @@ def _status(status: Object) -> Object:
 
     for key in PARTS:
         for part in _maps(status.get(key)):
-            name = value_at(part, f"{key[:-1]}Ref.name") or part.get("name", "")
+            reference = value_at(part, f"{key[:-1]}Ref.name")
+            name = reference or part.get("routerName") or part.get("name", "")
             summary.setdefault(key, []).append({"name": name, "conditions": _conditions(part)})
     return summary
 
@@ -120,6 +127,8 @@ def _conditions(status: Object) -> list[Object]:
     by_type = {}
     for item in _maps(status.get("conditions")):
         condition = _texts(item, _CONDITION) | _pick(item, ("observedGeneration",))
+        if "status" in condition:  # some operators write "true"
+            condition["status"] = _BOOLEANS.get(condition["status"], condition["status"])
         if "type" in condition:
             by_type[condition["type"]] = condition
     return list(by_type.values())

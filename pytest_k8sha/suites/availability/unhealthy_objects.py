@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.providers.twin.resources import is_built_in
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.grouping import grouped
@@ -11,11 +12,12 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.permissions import FIXTURES
-from pytest_k8sha.rules.workloads.health import findings
+from pytest_k8sha.rules.workloads.health import findings, unknown_status
 from pytest_k8sha.suites.availability import cluster_state, control_sets
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.health.state import ClusterState
 
@@ -81,12 +83,19 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     reported while its owner, of the same operator, is ready. A failed run without a schedule counts for a week,
     unless it has an owner or a generated name. The reports of scanners, leases, endpoints and
     CertificateSigningRequests are not read.
+
+    Custom resources are also judged by fields such as `updateStatus`, `healthy` and `errorMessage`, and by the
+    states one level below the status, except in histories. If a status shows neither health nor a failure, its
+    kind is named as not evaluated. So is an unknown node condition that is `True`.
     """
     state = cluster_state.read(cluster, namespaces)
     judge.add(findings.of_status(state))
     _judge_unread(state, judge)
 
-    count = sum(map(len, state.objects.values()))
+    unknown = list(unknown_status.custom_resources(state))
+    _judge_unknown(state, unknown, judge)
+
+    count = sum(map(len, state.objects.values())) - len(unknown)
     if count:
         judge.passed(ObjectRef.for_name("the other objects"), f"{count} objects were read")
 
@@ -124,6 +133,19 @@ def check_events(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge.passed(
         ObjectRef.for_name("the other objects"), f"{len(warnings)} Warning events were read"
     )
+
+
+def _judge_unknown(state: ClusterState, resources: list[Object], judge: Judge) -> None:
+    """Names the kinds and the node conditions that show neither health nor a failure."""
+    kinds = {f"{obj['kind']}.{group_of(obj)}" for obj in resources}
+    names_by_subject = {
+        "custom resources with an unknown status": kinds,
+        "unknown node conditions": unknown_status.node_condition_types(state),
+    }
+    for subject, names in names_by_subject.items():
+        if names:
+            reason = f"k8sha cannot tell whether they report a failure: {', '.join(sorted(names))}"
+            judge.skipped(ObjectRef.for_name(subject), reason)
 
 
 def _judge_unread(state: ClusterState, judge: Judge) -> None:

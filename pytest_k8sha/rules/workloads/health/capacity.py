@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, condition, is_ready, value_at
 from pytest_k8sha.rules.workloads import node_lifecycle, remedies
-from pytest_k8sha.rules.workloads.health import conditions, polarity
+from pytest_k8sha.rules.workloads.health import conditions, node_conditions, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
     PROVEN,
@@ -23,7 +23,11 @@ if TYPE_CHECKING:
 
 _NEAR_MAXIMUM = 0.6
 """The share of its maximum above which an autoscaler's finding stays open, because the load varies."""
-_SHORTAGES = {"MemoryPressure": "node-memory-nearly-full", "DiskPressure": "node-disk-nearly-full"}
+_SHORTAGES = {
+    "MemoryPressure": "node-memory-nearly-full",
+    "DiskPressure": "node-disk-nearly-full",
+    "StoragePressureRootFileSystem": "node-disk-nearly-full",
+}
 _CLASS = ("storage.k8s.io", "StorageClass")
 
 
@@ -31,9 +35,7 @@ def of_nodes(state: ClusterState) -> Iterator[Symptom]:
     """Yields the nodes that are not ready, are under pressure, or have a condition of a problem detector."""
     for node in state.of_kind("", "Node"):
         if is_ready(node):
-            # A node stays ready while one of its parts fails.
-            others = [c for c in node["status"]["conditions"] if c["type"] != "Ready"]
-            failed = polarity.failed(others)
+            failed = node_conditions.failed(node["status"]["conditions"])
             code = "node-unhealthy"
         else:
             failed = [condition(node, "Ready") or {"type": "Ready", "status": "Unknown"}]

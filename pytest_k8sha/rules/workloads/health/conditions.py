@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import controller, group_of, is_ready, value_at
 from pytest_k8sha.clusters.kube.summaries import ERRORS, PARTS, PHASES
-from pytest_k8sha.rules.workloads.health import polarity
+from pytest_k8sha.rules.workloads.health import fields, polarity
 from pytest_k8sha.rules.workloads.health.state import (
     IN_PROGRESS,
     PROVEN,
@@ -63,10 +63,15 @@ def of_object(state: ClusterState, obj: Object) -> list[Symptom]:
         for part in status.get(key) or ():
             # A controller that is no longer responsible may leave its part behind.
             current = [c for c in part["conditions"] if not _is_stale(obj, c)]
-            reported += _of_conditions(state, obj, current, f"{key[:-1]} {part['name']}: ")
+            noun = "router" if key == "ingress" else key.removesuffix("s")
+            reported += _of_conditions(state, obj, current, f"{noun} {part['name']}: ")
 
     # A condition says when it began, and a phase does not.
-    return reported or [*_of_phase(state, obj), *_unobserved_change(state, obj)]
+    if reported:
+        return reported
+
+    reported = list(_of_phase(state, obj)) or list(_of_fields(state, obj))
+    return [*reported, *_unobserved_change(state, obj)]
 
 
 def describe(condition: polarity.Condition) -> str:
@@ -78,7 +83,9 @@ def describe(condition: polarity.Condition) -> str:
 def _of_conditions(
     state: ClusterState, obj: Object, conditions: Sequence[polarity.Condition], prefix: str = ""
 ) -> Iterator[Symptom]:
-    for condition in polarity.failed(conditions):
+    """``prefix`` names the part of the status that has the conditions, if any."""
+    failed = polarity.failed_in_part(conditions) if prefix else polarity.failed(conditions)
+    for condition in failed:
         since = moment_of(condition.get("lastTransitionTime")) or last_write(obj)
         is_unfinished = polarity.is_in_progress(condition, conditions)
 
@@ -130,6 +137,16 @@ def _of_phase(state: ClusterState, obj: Object) -> Iterator[Symptom]:
         if status.get(key):
             text = quote(status[key], f"status.{key} is set")
             yield Symptom(obj, CODE, text, since=last_write(obj), grace=state.infrastructure_grace)
+
+
+def _of_fields(state: ClusterState, obj: Object) -> Iterator[Symptom]:
+    for meaning, text in fields.failures(obj):
+        if meaning is fields.Meaning.FAILED:
+            yield Symptom(obj, CODE, text, since=last_write(obj), grace=state.grace)
+        else:
+            # It may have been ready until the last write of its status.
+            since = max(last_write(obj), last_write(obj, "status"))
+            yield Symptom(obj, CODE, text, since=since, grace=IN_PROGRESS)
 
 
 def _unobserved_change(state: ClusterState, obj: Object) -> Iterator[Symptom]:

@@ -16,22 +16,31 @@ Condition = Mapping[str, Any]
 
 SUMMARIES = ("Ready", "Available", "Healthy")
 """The types that describe an object as a whole."""
+ADMITTED = "Admitted"
+"""``False`` is a rejection in the status of a router, but normal for a job that waits in a queue."""
 
+_ENDED = ("Complete", "Completed")
 _NORMALLY_TRUE = frozenset(
     {
-        *SUMMARIES, "Accepted", "Applied", "Established", "NamesAccepted", "Programmed", "Reconciled",
-        "ResolvedRefs", "Succeeded", "Synced", "Valid",
+        *SUMMARIES, "Accepted", "Applied", "Established", "Installed", "NamesAccepted", "Programmed",
+        "Reconciled", "ReconcileSuccess", "ResolvedRefs", "Succeeded", "Synced", "Valid",
     }
 )  # fmt: skip
 # A part that should work, such as ControlPlaneReady.
 _PART = re.compile(r"(?!.*(Up(date|grade)|New)).+(Ready|Available|Healthy|Applied|Synced)")
 _NORMALLY_FALSE = re.compile(
     r"(?!Not?[A-Z]).*(Stalled|Degraded|Fail(ed|ure|ing)|Error(s|ed)?|Pressure|Unavailable|Unhealthy|Problem|Deadlock)"
-    r"|.*Not(Ready|Available|Healthy)|(Invalid|Failed|Corrupt).*|Frequent.*Restart|Read[oO]nlyFilesystem"
-    r"|Conflicted|Dangling|Fallback"
+    r"|.*(Not|Partially)(Ready|Available|Healthy)|(Invalid|Failed|Corrupt).*|Frequent.*Restart|Read[oO]nlyFilesystem"
+    r"|Conflicted|Dangling|Fallback|Orphan"
 )
 _FAILURE = re.compile(
-    r"(?!Not?[A-Z]|.*Without).*(Fail(?!over)|Err(or|[A-Z])|Invalid|DeadlineExceeded)"
+    r"Fail(?!over|edOver|ingOver)|\bfailed|Err(or|[A-Z])|Invalid|DeadlineExceeded|(Rollout|Upgrade)Aborted"
+)
+# HasNoFatalError and ErrorNotDetected deny a failure. SecretNotFoundError and FailedNotVisible do not.
+_NEGATION = re.compile(
+    r"^Not?[A-Z]|Without|\b[Nn]ot? .*(?i:fail|err)"
+    r"|Not?(?!Found|Ready|Such)(?=[A-Z]).*(Fail|Err|Invalid)"
+    r"|Not(Detected|Observed|Reported|Seen)"
 )
 _INTENDED = re.compile(
     r"Paused|Suspend|Disabled|Stopped|Halted|Hibernat|Inactive|Idle|Scaled?(ToZero|Down)|NoTraffic|Completed|Finished"
@@ -49,6 +58,12 @@ def failed(conditions: Sequence[Condition]) -> list[Condition]:
     return [condition for condition in conditions if _is_failed(condition, summary)]
 
 
+def failed_in_part(conditions: Sequence[Condition]) -> list[Condition]:
+    """Like `failed`, for the conditions that one gateway, listener or router reports."""
+    rejected = [c for c in conditions if c["type"] == ADMITTED and c.get("status") == "False"]
+    return rejected or failed(conditions)
+
+
 def healthy_summary(conditions: Sequence[Condition]) -> Condition:
     """Returns the condition which says that the object works as a whole; empty if there is none."""
     summaries = [condition for condition in conditions if condition["type"] in SUMMARIES]
@@ -59,7 +74,27 @@ def healthy_summary(conditions: Sequence[Condition]) -> Condition:
 
 def names_failure(word: object) -> bool:
     """Whether a reason or a phase, such as ``SyncFailed``, says that something went wrong."""
-    return bool(_FAILURE.match(str(word)))
+    text = str(word)
+    return bool(_FAILURE.search(text)) and not _NEGATION.search(text)
+
+
+def is_intended(word: str) -> bool:
+    """Whether a reason or a phase, such as ``Suspended``, says that an object is not meant to work."""
+    return bool(_INTENDED.search(word))
+
+
+def normal_status(name: str) -> str:
+    """Returns the status that a type of condition has on a healthy object. Empty if its name does not tell."""
+    if _NORMALLY_FALSE.fullmatch(name):
+        return "False"
+    return "True" if name in _NORMALLY_TRUE or _PART.fullmatch(name) else ""
+
+
+def shows_health(condition: Condition) -> bool:
+    """Whether a condition is known to say that something works, or has worked."""
+    name = condition["type"]
+    expected = "True" if name in {*_ENDED, ADMITTED} else normal_status(name)
+    return bool(expected) and condition.get("status") == expected
 
 
 def is_in_progress(condition: Condition, conditions: Sequence[Condition]) -> bool:
@@ -67,7 +102,7 @@ def is_in_progress(condition: Condition, conditions: Sequence[Condition]) -> boo
     reason = condition.get("reason", "")
     if condition["type"] == "Stalled" or names_failure(reason):
         return False
-    if condition.get("status") == "Unknown" or _PROGRESS.search(reason):
+    if condition.get("status", "True") not in {"True", "False"} or _PROGRESS.search(reason):
         return True
     return any(c["type"] == "Reconciling" and c.get("status") == "True" for c in conditions)
 
@@ -82,19 +117,25 @@ def _is_failed(condition: Condition, summary: Condition) -> bool:
         is_abnormal = not summary
     elif _NORMALLY_FALSE.fullmatch(name):
         is_abnormal = status == "True" and not _is_superseded(condition, summary)
+    elif status == "True":
+        is_abnormal = name in _ENDED and reason.endswith("Failed") and names_failure(reason)
     elif status != "False":
-        is_abnormal = status == "Unknown" and name in _NORMALLY_TRUE and not summary
+        is_abnormal = name in _NORMALLY_TRUE and not summary
     else:
         is_needed = name in _NORMALLY_TRUE or (not summary and bool(_PART.fullmatch(name)))
-        is_abnormal = is_needed or names_failure(reason)
+        # The reason of ErrorDetected=False may only repeat its type.
+        denies_failure = names_failure(name) and name in reason
+        is_abnormal = is_needed or (names_failure(reason) and not denies_failure)
 
     if not is_abnormal or condition.get("severity") == "Info":
         return False
-    return names_failure(reason) or not _INTENDED.search(reason)
+    return names_failure(reason) or not is_intended(reason)
 
 
 def _is_superseded(condition: Condition, summary: Condition) -> bool:
     """Whether the object became ready after a failure. Some operators never reset such a condition."""
+    if condition["type"].startswith("Partially"):
+        return bool(summary)
     if not names_failure(condition["type"]):
         return False
 

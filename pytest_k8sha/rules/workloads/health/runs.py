@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import condition, name_of, value_at
 from pytest_k8sha.clusters.kube.summaries import END_TIMES, START_TIMES
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.rules.workloads.health import conditions
+from pytest_k8sha.rules.workloads.health import conditions, fields
 from pytest_k8sha.rules.workloads.health.state import (
     DAY,
     IN_PROGRESS,
@@ -90,7 +90,11 @@ def _last_failure(state: ClusterState, series: list[Object]) -> Symptom | None:
                 return symptom
 
         status = run["status"]
-        has_succeeded = str(status.get("phase")).lower() in {"succeeded", "completed"}
+        has_succeeded = (
+            str(status.get("phase")).lower() in {"succeeded", "completed"}
+            or condition(run, "Complete").get("status") == "True"
+            or fields.has_succeeded(run)
+        )
         if has_succeeded or any(key in status for key in END_TIMES):
             return None
     return None
