@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.clusters.kube.objects import long_running_statuses
 
 Amounts = dict[str, Fraction]
 
@@ -67,10 +68,9 @@ def limits(pod_spec: Mapping[str, Any]) -> Amounts:
 
 def limit_in_force(pod: Mapping[str, Any], container: Mapping[str, Any], name: str) -> Fraction:
     """The limit of a running container; 0 if it has none. While a resize is pending, only its status has it."""
-    for key in ("containerStatuses", "initContainerStatuses"):
-        for status in (pod.get("status") or {}).get(key) or ():
-            if status["name"] == container["name"]:
-                return _limit(status, name) or _limit(container, name)
+    for status in long_running_statuses(pod):
+        if status["name"] == container["name"]:
+            return _limit(status, name) or _limit(container, name)
     return _limit(container, name)
 
 

@@ -8,7 +8,7 @@ from itertools import zip_longest
 from statistics import fmean
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.objects import container_statuses, labels_of, name_of, value_at
+from pytest_k8sha.clusters.kube.objects import labels_of, long_running_statuses, name_of, value_at
 from pytest_k8sha.clusters.usage import model
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.usage.figures import SAMPLE, Figure, Gap, Observation, cores, size
@@ -276,8 +276,7 @@ def _limit_in_spec(pod: Object, container: str, name: str) -> float:
 
 def _is_starting(pod: Object, container: str) -> bool:
     """Whether its startup probe has not succeeded yet. A start takes all the CPU that it gets."""
-    sidecars = value_at(pod, "status.initContainerStatuses") or []
-    for status in (*container_statuses(pod), *sidecars):
+    for status in long_running_statuses(pod):
         if status["name"] == container:
             return status.get("started") is False and not status.get("ready")
     return False

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, container_statuses, value_at
+from pytest_k8sha.clusters.kube.objects import condition, long_running_statuses, value_at
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.rules.usage.figures import Figure
 from pytest_k8sha.rules.workloads.injectors import proxy_names
@@ -100,7 +100,7 @@ def _seconds_until_ready(pod: Object, name: str) -> float:
 
     ready_at = seconds_of(ready["lastTransitionTime"])
     waits = {}
-    for status in container_statuses(pod):
+    for status in long_running_statuses(pod):
         started = value_at(status, "state.running.startedAt")
         if started:
             waits[status["name"]] = ready_at - seconds_of(started)
