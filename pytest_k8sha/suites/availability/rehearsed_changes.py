@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,6 +11,7 @@ from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif.change.effects import report, report_fields
+from pytest_k8sha.whatif.unread_resources import ADMISSION, NEW_PODS, WORKLOADS, withhold_passes
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
@@ -23,6 +24,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.selection import WhatIf
 
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
+
+_MUST_NOT_BE_DELETED = (
+    *WORKLOADS,
+    "cronjobs.batch",
+    "customresourcedefinitions.apiextensions.k8s.io",
+    "ingresses.networking.k8s.io",
+    "namespaces",
+    "persistentvolumes",
+)
+"""Claims and Services too, without which the check does not start."""
 
 
 def require_change(whatif: WhatIf) -> Path:
@@ -52,6 +63,11 @@ def _require_journal(cluster: Cluster) -> Journal:
     return cluster.journal
 
 
+def _withhold_passes(judge: Judge, rehearsal: Rehearsal, resources: Iterable[str]) -> None:
+    # The copy neither applies nor prunes the objects of a kind that could not be read.
+    withhold_passes(judge, rehearsal.before.snapshot, resources)
+
+
 @_check(
     "AVL-CHG-001",
     "The API server accepts the change",
@@ -77,6 +93,7 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """
     report(judge, rehearsal.applied, "no object is rejected")
     report_fields(judge, rehearsal.changed_fields)
+    _withhold_passes(judge, rehearsal, ADMISSION)
 
 
 @_check(
@@ -101,6 +118,7 @@ def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     from pytest_k8sha.whatif.change import endpoints
 
     report(judge, endpoints.effects(rehearsal), "every Service keeps its endpoints")
+    _withhold_passes(judge, rehearsal, WORKLOADS)
 
 
 @_check(
@@ -148,6 +166,7 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     from pytest_k8sha.whatif.change import deletions
 
     report(judge, deletions.effects(rehearsal), "nothing is deleted")
+    _withhold_passes(judge, rehearsal, _MUST_NOT_BE_DELETED)
 
 
 @_check(
@@ -179,6 +198,7 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     from pytest_k8sha.whatif.change import rollouts
 
     report(judge, rollouts.effects(rehearsal), "every rollout finishes, and no pod is preempted")
+    _withhold_passes(judge, rehearsal, NEW_PODS)
 
 
 @_check(
@@ -221,6 +241,7 @@ def judge_connections(
         connections.effects(rehearsal, namespace_teams),
         "NetworkPolicies allow the same connections",
     )
+    _withhold_passes(judge, rehearsal, (*WORKLOADS, "namespaces"))
 
 
 @_check(
@@ -254,3 +275,4 @@ def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> No
         resilience.effects(rehearsal, _require_journal(cluster)),
         "no rehearsed loss or drain gets worse",
     )
+    _withhold_passes(judge, rehearsal, (*NEW_PODS, "poddisruptionbudgets.policy"))

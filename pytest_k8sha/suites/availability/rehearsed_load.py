@@ -11,6 +11,7 @@ from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif import scenarios
 from pytest_k8sha.whatif.load import findings
 from pytest_k8sha.whatif.load.prediction import Prediction
+from pytest_k8sha.whatif.unread_resources import NEW_PODS, withhold_passes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
@@ -74,6 +75,7 @@ def judge_load(
 
     outcomes = map(sweep.run, _scenarios(snapshot, whatif))
     findings.report(judge, Prediction(sweep.source, outcomes, namespaces), usage_history)
+    withhold_passes(judge, snapshot, NEW_PODS)
     if not judge.findings:
         raise NotEvaluated("no scenario moves measured load to another pod or node")
 

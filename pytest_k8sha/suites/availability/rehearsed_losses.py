@@ -13,6 +13,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import Judge, skipped_subjects
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.whatif import findings, scenarios, unjudged_pods
+from pytest_k8sha.whatif.unread_resources import NEW_PODS, withhold_passes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -225,6 +226,7 @@ def _rehearse_and_judge(
         )
 
     findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
+    withhold_passes(judge, source.snapshot, NEW_PODS)
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
         judge.skipped(

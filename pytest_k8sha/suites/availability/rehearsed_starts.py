@@ -23,6 +23,7 @@ from pytest_k8sha.whatif.future_pods.verdicts import Verdicts
 from pytest_k8sha.whatif.outages import autoscalers, cluster_services
 from pytest_k8sha.whatif.outages.model import Outage, Running, running
 from pytest_k8sha.whatif.outages.registries import Registries
+from pytest_k8sha.whatif.unread_resources import NEW_PODS, WORKLOADS, withhold_passes
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -32,16 +33,9 @@ if TYPE_CHECKING:
 
 _check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="rehearsal")
 
-_FOR_FUTURE_PODS = (
-    "cronjobs.batch",
-    "horizontalpodautoscalers.autoscaling",
-    "limitranges",
-    "resourcequotas",
-)
+_FOR_FUTURE_PODS = ("cronjobs.batch", "horizontalpodautoscalers.autoscaling", *NEW_PODS)
 _FOR_OUTAGES = (
-    "deployments.apps",
-    "replicasets.apps",
-    "statefulsets.apps",
+    *WORKLOADS,
     "services",
     "ingresses.networking.k8s.io",
     "mutatingwebhookconfigurations.admissionregistration.k8s.io",
@@ -85,7 +79,7 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     node autoscaler may add a node, and a rejected pod that a webhook may change, unless an earlier
     pod shows the result.
     """
-    is_complete = _report_unread(judge, sweep, _FOR_FUTURE_PODS)
+    is_complete = _was_read(sweep, _FOR_FUTURE_PODS)
     predictions = list(prediction.predict(sweep.source, namespaces))
     judge.measure("future pods", len(predictions), "pods")
     if is_complete:
@@ -93,12 +87,12 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
 
     judge.add(item for item in predictions if isinstance(item, Finding))
     pods = [item for item in predictions if isinstance(item, prediction.FuturePod)]
-    if not pods:
-        return
+    if pods:
+        with sweep.trial() as (placement, admission):
+            starts = trial.start(pods, placement, admission)
+        judge.add(map(Verdicts(sweep.source).of, starts))
 
-    with sweep.trial() as (placement, admission):
-        starts = trial.start(pods, placement, admission)
-    judge.add(map(Verdicts(sweep.source).of, starts))
+    withhold_passes(judge, sweep.source.snapshot, _FOR_FUTURE_PODS)
 
 
 @_check(
@@ -156,7 +150,7 @@ def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequ
     """
     source = sweep.source
     workloads = running(source.inventory, namespaces)
-    if _report_unread(judge, sweep, _FOR_OUTAGES):
+    if _was_read(sweep, _FOR_OUTAGES):
         require(workloads, "workload with a ready pod")
 
     calls = declared_map(cluster.snapshot, namespaces)
@@ -176,6 +170,7 @@ def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequ
         judge.add(outage.findings)
     if not any(finding.is_failed for finding in judge.findings):
         judge.passed(ObjectRef.for_name("running workloads"), "no avoidable dependency was found")
+    withhold_passes(judge, source.snapshot, _FOR_OUTAGES)
 
 
 def _autoscaler_outages(
@@ -208,11 +203,5 @@ def _leases(judge: Judge, cluster: Cluster) -> list[Object]:
         return []
 
 
-def _report_unread(judge: Judge, sweep: Sweep, resources: Sequence[str]) -> bool:
-    """Makes the check inconclusive for each resource that the copy lacks. Returns whether it has them all."""
-    unread = sweep.source.snapshot.unread
-    missing = [resource for resource in resources if resource in unread]
-    for resource in missing:
-        reason = f"they could not be read ({unread[resource]})"
-        judge.inconclusive(ObjectRef.for_name(resource), reason)
-    return not missing
+def _was_read(sweep: Sweep, resources: Sequence[str]) -> bool:
+    return sweep.source.snapshot.unread.keys().isdisjoint(resources)

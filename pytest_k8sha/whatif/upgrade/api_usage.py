@@ -30,7 +30,7 @@ _BUILT_IN_MANAGER = re.compile(
 def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]:
     """Yields the objects that were written in a removed API version, or that refer to one.
 
-    ``served`` are the removed APIs that clients may be using. Only for them does an unread resource matter.
+    ``served`` are the removed APIs that clients may be using. Only for them do unread objects of that API matter.
     """
     removals = removed_apis.between(upgrade.current, upgrade.target)
     unaffected = 0
@@ -46,11 +46,11 @@ def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]
             unaffected += 1
         yield from results
 
-    if served:
-        relevant = {f"{removal.plural}.{removal.group}" for removal in served}
-        relevant |= {f"*.{removal.group}" for removal in served}
-        unread = upgrade.snapshot.unread
-        yield from upgrade.unread(n for n in unread if n.endswith(_ADMISSION) or n in relevant)
+    relevant = {f"{removal.plural}.{removal.group}" for removal in served}
+    relevant |= {f"*.{removal.group}" for removal in served}
+    if removals:  # an admission rule can name a version that the cluster does not serve
+        relevant |= {name for name in upgrade.snapshot.unread if name.endswith(_ADMISSION)}
+    yield from upgrade.unread(relevant)
 
     if unaffected:
         yield Finding.passed(f"{unaffected} objects", "they show no use of a removed API")

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.upgrade.node_selectors import NodeSelector
 
+_WITH_NODE_SELECTORS = (*WORKLOADS, *STORAGE, "runtimeclasses.node.k8s.io")
+
 MASTER = "node-role.kubernetes.io/master"
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _SUCCESSORS = {
@@ -70,13 +72,16 @@ def dependants(upgrade: Upgrade) -> Iterator[Finding]:
 
     if by_version:
         yield from upgrade.unread(filter(_may_select_nodes, upgrade.snapshot.unread))
+    elif losses:
+        # Labels from kubectl are common, and so are custom resources that the role may not read.
+        yield from upgrade.unread(_WITH_NODE_SELECTORS)
 
     yield Finding.passed(f"{count} objects", "they depend on no node label that goes away")
 
 
 def _may_select_nodes(resource: str) -> bool:
     """All custom resources, and those built-in ones that have a node selector."""
-    if resource in {*WORKLOADS, *STORAGE, "runtimeclasses.node.k8s.io"}:
+    if resource in _WITH_NODE_SELECTORS:
         return True
     return resource.count(".") > 1 and not resource.endswith(".k8s.io")
 

@@ -347,3 +347,16 @@ def test_the_removals_of_1_37(api_version, kind, code):
 def test_an_upgrade_to_1_37_can_pass():
     plan = upgrade(36, 37, node(36), deployment())
     assert verdict(checks.judge_volumes, plan) == verdict(checks.judge_labels, plan) == "passed"
+
+
+def test_a_label_from_kubectl_is_inconclusive_if_deployments_cannot_be_read():
+    nodes = [pool_node("a", "blue", "kubectl-label")]
+    plan = upgrade(33, 34, *nodes, unread=["deployments.apps"])
+
+    assert verdict(checks.judge_labels, replace(plan, original_nodes=nodes)) == "inconclusive"
+
+
+def test_unread_admission_rules_matter_even_if_no_removed_api_is_served():
+    plan = upgrade(34, 35, unread=["validatingadmissionpolicies.admissionregistration.k8s.io"])
+
+    assert [finding.verdict for finding in api_usage.in_objects(plan, ())] == ["inconclusive"]
