@@ -143,6 +143,12 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
         remedy = "include this kind in the backup"
         judge.that(count > 0, subject, seen=f"{count} objects", remedy=remedy, code="kind-missing")
 
+    for kind, reason in inspection.unlisted.items():
+        qualified = kind.removesuffix(".")
+        if not by_qualified_kind[qualified]:
+            problem = f"the backup has none, and those of the cluster could not be read: {reason}"
+            judge.inconclusive(ObjectRef.for_name(f"kind {qualified}"), problem)
+
 
 @check(
     "RST-MAN-002",

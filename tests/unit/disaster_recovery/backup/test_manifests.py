@@ -513,6 +513,18 @@ def test_lost_owners_are_reported() -> None:
     assert found.orphans == [Key.of(owned)]
 
 
+@pytest.mark.parametrize(("kind", "expected"), [("Secret", "passed"), ("Service", "inconclusive")])
+def test_a_kind_that_cannot_be_listed_must_be_in_the_backup(kind: str, expected: str) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a", "namespace": "n"}}
+    stored = backup.Backup(Path("b"), {Key.of(secret): secret})
+    inspection = manifests.BackupInspection(Path("b"), stored, [], {}, {f"{kind}.": "403"})
+    judge = Judge()
+
+    manifests.readable(judge, inspection, ManifestsPlan(required=["Secret"]))
+
+    assert judge.conclude()[0] == expected
+
+
 def test_a_kind_of_another_group_is_another_kind() -> None:
     """Knative has Services of its own, which do not stand for those of the cluster."""
     meta = {"name": "shop", "namespace": "n"}
