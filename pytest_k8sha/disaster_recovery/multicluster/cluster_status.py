@@ -19,8 +19,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from pytest_k8sha.clusters.kube import credentials, kubeconfig
-from pytest_k8sha.clusters.kube.objects import is_terminated, value_at
+from pytest_k8sha.clusters.kube.objects import condition, is_terminated, name_of, value_at
 from pytest_k8sha.clusters.kube.quantity import parse
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.providers.base import Listener
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, RequestError
@@ -61,6 +62,9 @@ LEADERS = ("kube-controller-manager", "kube-scheduler")
 
 LEADERLESS = 30.0
 """Seconds without a renewal after which there is no leader: a Lease expires after 15 s, and is then taken over."""
+
+_MAX_HEARTBEAT_AGE = 3600.0
+"""Seconds without a heartbeat after which a node's Ready condition is stale. This leaves room for clock skew."""
 
 KUBELET_SKEW = 3
 """Minor versions that a kubelet may be behind its API server (https://kubernetes.io/releases/version-skew-policy/)."""
@@ -113,6 +117,8 @@ class ClusterStatus:
     transitional: dict[str, str] = field(default_factory=dict)
     """Nodes that are not ready because they are joining or being removed, with the reason. ``nodes`` omits them."""
     short_lived_user: str = ""
+    stale_nodes: tuple[str, ...] = ()
+    """Nodes whose status is Ready, but for which no recent heartbeat was found."""
 
     @property
     def answers(self) -> bool:
@@ -338,6 +344,7 @@ def _read_certificate(cluster: Cluster, deadline: clock.Deadline, status: Cluste
 def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
     """Reads the nodes, and the share of their CPU and memory that pods request."""
     capacity: dict[str, Fraction] = defaultdict(Fraction)
+    with_old_status = set()
     for node in _items(cluster, deadline, "/api/v1/nodes"):
         node_status = node.get("status") or {}
         transition = node_lifecycle.transition(node)
@@ -346,15 +353,40 @@ def _read_nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatu
             continue
 
         status.nodes[node["metadata"]["name"]] = is_ready(node)
+        if is_ready(node) and _is_old(condition(node, "Ready").get("lastHeartbeatTime")):
+            with_old_status.add(name_of(node))
+
         kubelet = str((node_status.get("nodeInfo") or {}).get("kubeletVersion", ""))
         status.kubelets[kubelet] = status.kubelets.get(kubelet, 0) + 1
         for resource in ("cpu", "memory"):
             capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
 
+    # The node controller would mark such a node as not ready, unless it is down itself.
+    if with_old_status:
+        status.stale_nodes = tuple(sorted(with_old_status - _renewing_nodes(cluster, deadline)))
+
     requested = _requested(cluster, deadline)
     status.share = {
         name: float(requested[name] / total) for name, total in capacity.items() if total
     }
+
+
+def _is_old(heartbeat: str | None) -> bool:
+    if not heartbeat:
+        return False
+    return clock.epoch() - seconds_of(heartbeat) > _MAX_HEARTBEAT_AGE
+
+
+def _renewing_nodes(cluster: Cluster, deadline: clock.Deadline) -> set[str]:
+    """Returns the nodes that renew their Lease, which is the other form of heartbeat. Empty if that cannot be read."""
+    path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+    names = set()
+    with suppress(RequestError):
+        for lease in _items(cluster, deadline, path):
+            renewed = value_at(lease, "spec.renewTime")
+            if renewed and not _is_old(renewed):
+                names.add(name_of(lease))
+    return names
 
 
 def _requested(cluster: Cluster, deadline: clock.Deadline) -> dict[str, Fraction]:

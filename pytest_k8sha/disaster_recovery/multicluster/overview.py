@@ -58,8 +58,8 @@ class Overview:
 
     @property
     def verdict(self) -> Verdict:
-        """Failed if a remark is grave. Inconclusive for an empty fleet, a cluster without nodes, or one whose health,
-        nodes or identity could not be read (two names may then be one cluster). Otherwise passed."""
+        """Failed if a remark is grave. Inconclusive for an empty fleet, a cluster without nodes or with stale ones, or
+        one whose health, nodes or identity could not be read (two names may then be one cluster). Otherwise passed."""
         if any(remark.grave for remark in self.remarks):
             return Verdict.FAILED
 
@@ -67,7 +67,8 @@ class Overview:
         complete = all(
             status.nodes and not required_parts & status.unread.keys() for status in self.sights
         )
-        if self.sights and complete:
+        is_stale = any(status.stale_nodes for status in self.sights)
+        if self.sights and complete and not is_stale:
             return Verdict.PASSED
         return Verdict.INCONCLUSIVE
 
@@ -141,6 +142,8 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
 
     if not status.nodes and NODES not in status.unread:
         yield remark("has no node")
+    if status.stale_nodes:
+        yield remark(f"has nodes without a recent heartbeat: {', '.join(status.stale_nodes)}")
     if status.not_ready:
         count = f"{len(status.not_ready)} of {len(status.nodes)}"
         yield remark(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)

@@ -150,7 +150,9 @@ def healthy(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("nodes-not-ready", "broken", "{object} {has|have} nodes that are not ready")],
 )
 def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
-    """The check skips a node for 15 minutes while it joins or leaves the cluster."""
+    """The check skips a node for 15 minutes while it joins or leaves the cluster. It is
+    inconclusive if neither the status nor the Lease of a ready node shows a heartbeat in the last hour.
+    """
     ready(judge, fleet_overview)
 
 
@@ -167,6 +169,14 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
             judge.inconclusive(
                 _subject(status), f"it has no {'ready ' if status.transitional else ''}node"
             )
+            continue
+
+        if status.stale_nodes and not status.not_ready:
+            reason = (
+                f"no heartbeat of {', '.join(status.stale_nodes)} was found in the last hour, so the "
+                "status Ready may be stale; check the kubelets and kube-controller-manager"
+            )
+            judge.inconclusive(_subject(status), reason)
             continue
 
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"

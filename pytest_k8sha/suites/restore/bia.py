@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -32,6 +33,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 _check = partial(check, impact="observe", controls=CONTINUITY)
+
+_DAY = 86400
+_MAX_MEASUREMENT_DAYS = 365
+"""An older measurement no longer shows how the services recover. This allows for a yearly drill."""
 
 
 def loaded(path: Path | None) -> Bia:
@@ -194,8 +199,8 @@ def _judge_scenarios(
 )
 def check_measured_recoveries(restore_plan: Plan, judge: Judge) -> None:
     """The recoveries in the records of earlier runs, including failovers, must meet the strictest RTO
-    and the strictest RPO. If none of them measured the RTO, or none measured the RPO, the check is
-    inconclusive.
+    and the strictest RPO. If none of them measured the RTO, or none measured the RPO, in the last
+    365 days, the check is inconclusive.
     """
     kept(judge, loaded(restore_plan.bia), restore_plan.records)
 
@@ -243,6 +248,8 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
                 "no record measures it; run a failover, or restore a snapshot that the plan names"
             )
             judge.inconclusive(ObjectRef.for_name(quantity), reason)
+        else:
+            _report_if_outdated(judge, quantity, measured)
 
     if not recoveries:
         return
@@ -252,6 +259,20 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
     hi = sum(recovery.took.hi for recovery in recoveries) / count
     judge.measure("MTTR", hi, "s", lo, hi)
     judge.measure("recoveries measured", count, "recoveries")
+
+
+def _report_if_outdated(
+    judge: Judge, quantity: str, measured: Sequence[reliability.Recovery]
+) -> None:
+    """Makes the check inconclusive if even the newest measurement is too old."""
+    newest = max(recovery.at for recovery in measured)
+    days = round((clock.epoch() - newest) / _DAY)
+    if days > _MAX_MEASUREMENT_DAYS:
+        reason = (
+            f"the last measurement is {days} days old, and {_MAX_MEASUREMENT_DAYS} are allowed; "
+            "repeat the recovery, and add its record to `records` in the restore plan"
+        )
+        judge.inconclusive(ObjectRef.for_name(quantity), reason)
 
 
 @_check(
@@ -265,7 +286,8 @@ def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
 def check_availability(restore_plan: Plan, judge: Judge) -> None:
     """Each recovery is split into the phases detect, decide, recover and verify. The recoveries are
     treated as the failures of the period `observed:`, to calculate MTTR, MTBF, availability and
-    nines as intervals. The result is compared with each service's `availability`.
+    nines as intervals. The result is compared with each service's `availability`. The check is
+    inconclusive if the newest recovery is more than 365 days old.
 
     For a failover, the phases come from four timestamps: the first failed user request, the
     mechanism reporting another member, the start of uninterrupted service, and the first complete
@@ -304,6 +326,7 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
     measured = f"{computed.failures} failures in {observed:.0f} s give {measured_range}"
     for service in with_objective:
         _judge_availability(judge, service, availability, measured)
+    _report_if_outdated(judge, "recovery time", recoveries)
 
     rows = [_phases_row(recovery) for recovery in recoveries]
     judge.table("recovery time actual, in seconds", rows)

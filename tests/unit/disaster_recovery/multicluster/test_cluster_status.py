@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +14,13 @@ import pytest
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus, look
+from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.suites.failover import fleet
 from tests.beside import served
 
 UID = {"metadata": {"name": "kube-system", "uid": "u"}}
@@ -131,3 +136,28 @@ def test_each_look_reads_the_nodes_again(tmp_path: Path) -> None:
         cluster.snapshot.list("v1", "Node")
         answers["/api/v1/nodes"] = (200, {"items": [node]})
         assert look(cluster, 20).share == {"cpu": 0.25}
+
+
+@pytest.mark.parametrize(
+    ("status_hours", "lease_hours", "expected"),
+    [(0, 48, "passed"), (48, 0, "passed"), (48, 48, "inconclusive")],
+)
+def test_a_ready_node_needs_a_recent_heartbeat_in_its_status_or_its_lease(
+    tmp_path: Path, status_hours: int, lease_hours: int, expected: str
+) -> None:
+    def ago(hours: int) -> str:
+        return f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%S.%fZ}"
+
+    ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": ago(status_hours)}
+    node = {"metadata": {"name": "n"}, "status": {"conditions": [ready]}}
+    lease = {"metadata": {"name": "n"}, "spec": {"renewTime": ago(lease_hours)}}
+    answers = {
+        "/api/v1/nodes": (200, {"items": [node]}),
+        "/api/v1/pods": (200, {"items": []}),
+        "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases": (200, {"items": [lease]}),
+    }
+    judge = Judge()
+
+    fleet.ready(judge, Overview([seen(tmp_path, answers)]))
+
+    assert judge.conclude()[0] == expected

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
 from pytest_k8sha.cli import schema
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.plan_file import duration
@@ -262,6 +263,24 @@ def test_earlier_runs(tmp_path: Path) -> None:
     path.write_text(path.read_text().replace("42.0", "2.0").replace(":42", ":2"))
     with pytest.raises(Inconclusive, match="is not intact"):
         reliability.recoveries([path])
+
+
+@pytest.mark.parametrize(
+    "check", [restore_bia.check_measured_recoveries, restore_bia.check_availability]
+)
+@pytest.mark.parametrize(("days", "expected"), [(365, "passed"), (366, "inconclusive")])
+def test_a_measured_recovery_counts_for_a_year(tmp_path, monkeypatch, check, days, expected):
+    path = tmp_path / "record.jsonl"
+    with hash_chain.Record(path, "earlier") as record:
+        record.append("result", {"measures": {"RTO": {"value": 42.0}, "RPO": {"value": 1.0}}})
+    analysis = ROOT / "fixtures" / "restore" / "bia.yaml"
+    later = clock.epoch() + days * 86400
+    monkeypatch.setattr(clock, "epoch", lambda: later)
+    judge = Judge()
+
+    check(plan.Plan(bia=analysis, records=[path], observed="30d"), judge)
+
+    assert judge.conclude()[0] == expected
 
 
 def test_what_earlier_runs_lost_is_held_to_the_strictest_rpo(tmp_path: Path) -> None:
