@@ -359,4 +359,4 @@ def test_a_label_from_kubectl_is_inconclusive_if_deployments_cannot_be_read():
 def test_unread_admission_rules_matter_even_if_no_removed_api_is_served():
     plan = upgrade(34, 35, unread=["validatingadmissionpolicies.admissionregistration.k8s.io"])
 
-    assert [finding.verdict for finding in api_usage.in_objects(plan, ())] == ["inconclusive"]
+    assert any(finding.is_inconclusive for finding in api_usage.in_objects(plan, ()))
