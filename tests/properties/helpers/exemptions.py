@@ -2,10 +2,18 @@
 
 from fnmatch import fnmatchcase
 
-UNCOVERED_CHECKS = {}
+UNCOVERED_CHECKS = {
+    "FLT-ALR-001": "it reads no object and no clock, only what Prometheus and Alertmanager report now",
+    "FLT-MON-001": "it reads no object, and the metrics server computes the age by its own clock",
+    "RST-MAN-004": "it restores a file into a new cluster, and writes cannot be replayed",
+    "RST-VEL-006": "a Velero server restores into another cluster, and writes cannot be replayed",
+}
 """Read-only checks that no case runs."""
 
-UNUSED_MUTANTS = {}
+UNUSED_MUTANTS = {
+    "losses/good": "each variation starts a copy; losses/all also has workloads that pass",
+    "changes/good": "without a change, there is nothing to rehearse",
+}
 """Mutants that fail their checks only with something that the shared cluster lacks."""
 
 # In these three, a key has the ids of checks and a variation. Both are patterns.
@@ -14,6 +22,18 @@ LESS_DATA = {}
 SAME_MEANING = {}
 
 EXPIRY = {
+    (
+        (
+            "FLT-API-00[12] FLT-BAL-* FLT-DNS-* FLT-DRF-* FLT-IDN-* FLT-LBS-* FLT-MCS-* FLT-NET-* "
+            "FLT-RBA-* FLT-RNG-* FLT-VER-* FLT-XDN-00[23]"
+        ),
+        "Lease.renewTime",
+    ): "they share one status of each cluster, whose Leases only FLT-API-003 judges",
+    ("RST-BIA-00[12]", "*"): "they compare objectives, and use no measurement",
+    ("RST-OBJ-004", "*"): "it reads the current settings of the bucket",
+    ("RST-ETC-001 RST-MAN-00[13] RST-OBJ-002 RST-VEL-00[157]", "*"): (
+        "they read the content of a backup now; RST-ETC-002, RST-MAN-005, RST-OBJ-001 and RST-VEL-002 judge its age"
+    ),
     ("*", "Node.lastHeartbeatTime"): (
         "the node controller sets Ready to Unknown when heartbeats stop; AVL-LDR-001 checks that it runs"
     ),
