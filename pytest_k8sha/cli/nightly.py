@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -51,7 +51,12 @@ COUNT = click.IntRange(min=1)
     metavar="FOLDER|s3://BUCKET/PREFIX",
     help="Where runs are stored.",
 )
-@click.option("--keep", type=COUNT, default=30, metavar="N", help="How many nightly runs to keep.")
+@click.option(
+    "--keep",
+    type=COUNT,
+    metavar="N",
+    help="How many nights to keep; older ones are deleted. The store remembers it. A new store keeps 30.",
+)
 @click.option(
     "--out",
     type=click.Path(path_type=Path, file_okay=False),
@@ -129,7 +134,7 @@ def nightly(
     whatif: bool,
     check_registry: tuple[str, ...],
     records: str,
-    keep: int,
+    keep: int | None,
     out: Path,
     exceptions: Path | None,
     fail_on: str,
@@ -240,7 +245,7 @@ def nightly(
         delivered = only_teams or _notify(outcome, receivers, link)
         unnotified = _notify_teams(outcome, of_teams, team_link)
         with failures.collected():
-            outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified)
+            _commit(outcome, keep, failures.show, delivered=delivered, unnotified=unnotified)
 
         delivered = delivered and not unnotified
         with failures.collected():
@@ -413,6 +418,31 @@ def _prepare(out: Path) -> None:
 
         for path in out.glob("teams/*/index.html"):
             path.unlink()
+
+
+def _commit(
+    outcome: Outcome,
+    requested: int | None,
+    note: Callable[[str], None],
+    *,
+    delivered: bool,
+    unnotified: Sequence[str],
+) -> None:
+    """Updates the store, and prints each night that is deleted. ``requested`` is the value of ``--keep``."""
+    from pytest_k8sha.reports.nightly.retention import nights_to_keep
+
+    location = outcome.night.store.location
+    remembered = outcome.night.baseline.keep
+    keep = nights_to_keep(outcome.night, requested)
+    if keep is None:
+        note(f"{location} has no retention, so it keeps every night; set one with --keep N")
+    elif remembered not in {None, keep}:
+        note(f"the retention of {location} changes from --keep {remembered} to --keep {keep}")
+
+    def print_deletion(folder: str) -> None:
+        note(f"deleted {location}/{folder}: the store's retention is --keep {keep}")
+
+    outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified, on_deleted=print_deletion)
 
 
 def _write_reports(outcome: Outcome, folder: Path, *, team_pages: bool) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -245,11 +245,19 @@ class Outcome:
             )
             night.store.put(night.key(page.relative_to(out).as_posix()), page.read_bytes())
 
-    def commit(self, *, delivered: bool, keep: int, unnotified: Collection[str] = ()) -> None:
+    def commit(
+        self,
+        *,
+        delivered: bool,
+        keep: int | None,
+        unnotified: Collection[str] = (),
+        on_deleted: Callable[[str], None] | None = None,
+    ) -> None:
         """Updates the baseline, unless a notification was not delivered: then the next run reports the same findings.
         For the ``unnotified`` teams, it reports only their findings again.
 
-        Deletes all runs except the last ``keep`` and those with the last complete record of a cluster.
+        Deletes all runs except the last ``keep`` and those with the last complete record of a cluster, and calls
+        ``on_deleted`` with the folder of each. The store remembers ``keep``. With None, nothing is deleted.
         """
         night = self.night
         clusters = dict(night.baseline.clusters)
@@ -259,10 +267,14 @@ class Outcome:
             }
 
         names = [*night.baseline.nights, night.name]
-        needed = {*names[-keep:], *(baseline.night for baseline in clusters.values())}
-        Baseline(nights=[name for name in names if name in needed], clusters=clusters).save(
-            night.store
-        )
+        newest = names if keep is None else names[-keep:]
+        needed = {*newest, *(baseline.night for baseline in clusters.values())}
+        kept = [name for name in names if name in needed]
+        Baseline(nights=kept, clusters=clusters, keep=keep or None).save(night.store)
+
         for name in names:
             if name not in needed:
-                night.store.delete(f"nights/{name}")
+                folder = f"nights/{name}"
+                night.store.delete(folder)
+                if on_deleted:
+                    on_deleted(folder)

@@ -12,7 +12,11 @@ data: {{ toJson .Values.files }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata: {name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  # The records are audit evidence: neither `helm uninstall` nor a move to a bucket may delete them.
+  annotations: {helm.sh/resource-policy: keep}
 spec:
   accessModes: [ReadWriteOnce]
   resources: {requests: {storage: {{ .Values.storage }}}}

@@ -98,7 +98,7 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
     ],
 )
 def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
-    """Field by field."""
+    """Field by field. In addition, the chart keeps Helm from deleting the records."""
     Path("role.yaml").write_text(printed("rbac --tenants tenants.yaml"))
     command = [
         "helm",
@@ -109,9 +109,12 @@ def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
         "--kube-version=1.34.0",
         *values.split(),
     ]
-    assert by_kind(processes.run(command, timeout=120).stdout) == by_kind(
-        printed(f"install {options}")
-    )
+    expected = by_kind(printed(f"install {options}"))
+    if "--bucket" not in options:
+        claim = expected["PersistentVolumeClaim"]
+        claim["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+
+    assert by_kind(processes.run(command, timeout=120).stdout) == expected
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,38 @@
+"""Decides how many nights a store keeps. They are audit evidence, so a default never shortens that time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.reports.nightly.store import SupportsListing
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.nightly.night import Night
+
+DEFAULT_NIGHTS = 30
+"""The retention of a store that is created without ``--keep``."""
+
+
+def nights_to_keep(night: Night, requested: int | None) -> int | None:
+    """Returns the value of ``--keep``, or else the one that the store remembers. Raises `EnvironmentFailure`.
+
+    Returns None if the store has earlier nights and no retention: an earlier release wrote it, or its baseline was
+    deleted. Nothing may be deleted then.
+    """
+    if requested is not None:
+        return requested
+    if night.baseline.keep is not None:
+        return night.baseline.keep
+    if _has_earlier_nights(night):
+        return None
+    return DEFAULT_NIGHTS
+
+
+def _has_earlier_nights(night: Night) -> bool:
+    if night.baseline.nights:
+        return True
+    if not isinstance(night.store, SupportsListing):
+        return False
+
+    own_folder = night.key("")
+    return any(not key.startswith(own_folder) for key in night.store.list_keys("nights"))
