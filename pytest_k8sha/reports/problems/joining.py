@@ -103,7 +103,7 @@ EXPLAINED_BY: dict[str, tuple[str, ...]] = {
 }
 """For the cause of each symptom, the causes that explain it, the best first."""
 
-_UNSPECIFIC = {"unhealthy-object", "recurring-warning"}
+UNSPECIFIC = {"unhealthy-object", "recurring-warning"}
 # These can be broken in ways that their status does not show, such as by a mistake in a script.
 _MANY_CAUSES = {"Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Pod", "Namespace"}
 
@@ -129,6 +129,6 @@ def rank(symptom: Cause, cause: Cause, ref: ObjectRef, marked: str) -> int | Non
 
     # The check of a system knows more about its resources than their conditions say.
     is_broken = cause.consequence is Consequence.BROKEN and cause.name != "recurring-warning"
-    if symptom.name in _UNSPECIFIC and is_broken and ref.kind not in _MANY_CAUSES:
+    if symptom.name in UNSPECIFIC and is_broken and ref.kind not in _MANY_CAUSES:
         return len(explanations)
     return None

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.reports import narrowing
 from pytest_k8sha.reports.model import severity_rank
-from pytest_k8sha.reports.problems.cause_table import cause_table
+from pytest_k8sha.reports.problems import joining
+from pytest_k8sha.reports.problems.cause_table import Cause, cause_table
 from pytest_k8sha.reports.problems.model import Consequence, Problem
 from pytest_k8sha.reports.problems.objects import problem_object
 
@@ -17,6 +18,10 @@ if TYPE_CHECKING:
 
 _ALL_PORTS = "ingress-not-isolated"
 """The cause code of pods without a NetworkPolicy. No further port can open to them."""
+_OUTAGES = {*joining.MISSING_REPLICAS, "image-pull-fails", "nodes-not-ready", "backup-job-fails"}
+"""These causes have already happened. A status or an event that confirms any other cause, a prediction, is news."""
+_MEASURED_TWICE = {"etcd-out-of-space", "repelled-by-anti-affinity"}
+"""Two checks report these for one defect, although it is broken now."""
 
 
 def is_implied(finding: Offender, name: str) -> bool:
@@ -53,19 +58,11 @@ def repeated(finding: Offender, name: str, earlier: Sequence[Offender]) -> list[
     """Returns the ``earlier`` findings that already show what this finding of another check shows.
 
     For example, a workload that is known to have one replica also has fewer than three. ``name`` is the cause of the
-    finding's problem, and ``earlier`` are findings about the same object. The result is empty if the finding is news.
+    finding's problem, and ``earlier`` are findings of the same object or problem. Empty if the finding is news.
     """
     table = cause_table()
     cause = table.causes.get(name)
-    if cause is None or not is_implied(finding, name):
-        return []
-
-    # Here a further check can show a further defect, such as the last ready pod that fails or another way in.
-    if (
-        cause.consequence in {Consequence.BROKEN, Consequence.EXPOSED}
-        or cause.parts
-        or cause.object != "subject"
-    ):
+    if cause is None or not _adds_nothing(finding, cause):
         return []
 
     # Within one check, the cause codes decide what is new.
@@ -84,19 +81,45 @@ def repeated(finding: Offender, name: str, earlier: Sequence[Offender]) -> list[
     return showing_cause
 
 
+def _adds_nothing(finding: Offender, cause: Cause) -> bool:
+    """Whether a finding says no more than the cause of its problem."""
+    row = cause_table().find(finding)
+    if row is None:
+        return False
+
+    own, _ = row
+    if own.name in _MEASURED_TWICE and own.name == cause.name:
+        return True
+
+    # The cluster's own report of a known outage. One that affects the whole cluster goes beyond it.
+    if own.name in joining.EXPLAINED_BY and not own.cluster_wide:
+        has_happened = cause.name in _OUTAGES or cause.name in joining.EXPLAINED_BY
+        is_vague = own.name in joining.UNSPECIFIC and cause.consequence is Consequence.BROKEN
+        return has_happened or is_vague
+
+    # Here a further check can show a further defect, such as the last ready pod that fails or another way in.
+    if cause.consequence in {Consequence.BROKEN, Consequence.EXPOSED}:
+        return False
+    return is_implied(finding, cause.name) and not cause.parts and cause.object == "subject"
+
+
 def first_seen(problems: Iterable[Problem], earlier: Iterable[Offender]) -> dict[str, str]:
     """Maps the id of each finding that only repeats an earlier one of another check to when that was first seen."""
+    earlier = list(earlier)
+    by_id = {old.id: old for old in earlier}
     by_object = grouped(
         ((old.cluster, str(problem_object(old, "subject"))), old) for old in earlier
     )
 
     since = {}
     for problem in problems:
-        of_object = by_object.get((problem.cluster, problem.object))
-        if not of_object:
+        # A problem can have findings about further objects, such as the Pending claim of a workload.
+        known = [by_id[finding.id] for finding in problem.findings if finding.id in by_id]
+        known += by_object.get((problem.cluster, problem.object), ())
+        if not known:
             continue
         for finding in problem.findings:
-            originals = repeated(finding, problem.cause, of_object)
+            originals = repeated(finding, problem.cause, known)
             if originals:
                 since[finding.id] = min(original.since for original in originals)
     return since
