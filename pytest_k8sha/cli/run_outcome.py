@@ -14,6 +14,7 @@ from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.exceptions import Exceptions, Rule
+    from pytest_k8sha.reports.hidden_findings import OpenFinding
     from pytest_k8sha.reports.model import ReportModel
 
 WORST = 5
@@ -21,6 +22,7 @@ WIDTH = 300
 """Limits of the summary of earlier releases, kept for programs that import them."""
 OTHER_ROWS = 7
 """The rows of the screen that the progress lines and pytest take, and a line of a calling script."""
+_HIDDEN_SHOWN = 3
 MAX_EARLIER_RECORDS = 10
 """How many earlier records of a folder are searched for a complete one."""
 
@@ -36,6 +38,8 @@ class RunOutcome:
     earlier: list[Path] = field(default_factory=list)
     accepted: tuple[Path, list[Rule]] | None = None
     exceptions: Exceptions | None = field(init=False, default=None)
+    hidden: list[OpenFinding] = field(init=False, default_factory=list)
+    """The earlier findings that fail the run because it could not check them again; see `track_open_findings`."""
 
     def __post_init__(self) -> None:
         if self.accepted:
@@ -51,18 +55,49 @@ class RunOutcome:
 
         return load(self.earlier) if self.earlier else None
 
+    def track_open_findings(self, archived: Path | None) -> None:
+        """Sets `hidden`, and updates the open findings of the output folder. ``archived`` is its previous record."""
+        from pytest_k8sha.reports import hidden_findings, load
+        from pytest_k8sha.reports.open_findings import OpenFindings, lasting_uids
+
+        if not lasting_uids(self.model):
+            return
+
+        folder = self.record.parent
+        known = OpenFindings.load(folder)
+        if known is None:  # pytest and earlier releases leave only records
+            previous = last_whole(archived)
+            known = OpenFindings.of(load(previous)) if previous else OpenFindings()
+
+        for compared in dict.fromkeys(path.parent for path in self.earlier):
+            known.add(OpenFindings.load(compared) or OpenFindings())
+        if self.before and self.before.verified:
+            known.add(OpenFindings.of(self.before))
+
+        rules = self.accepted[1] if self.accepted else []
+        hidden = known.update(self.model)
+        hidden = hidden_findings.unaccepted(hidden, self.model, rules, self.exceptions)
+        self.hidden = [entry for entry in hidden if entry.fails(self.level)]
+        known.save(folder)
+
     @cached_property
     def reasons(self) -> list[str]:
         """The reasons why the run fails."""
+        from pytest_k8sha.reports import hidden_findings
         from pytest_k8sha.reports.threshold import reasons
 
-        return reasons(self.model, self.level, self.before, self.exceptions)
+        found = reasons(self.model, self.level, self.before, self.exceptions)
+        if self.hidden:
+            found.append(hidden_findings.summary(self.hidden))
+        return found
 
     def exit_code(self, code: int) -> int:
         """Returns the command's exit code. Only 1 depends on the level and on accepted findings; any other failure code
         means that the run did not complete."""
         from pytest_k8sha.reports.threshold import is_open
 
+        if code == 0 and self.hidden:
+            return 1
         if code == 0 and self.level == "new" and any(map(is_open, self.model.results)):
             code = 1  # pytest only skips a check that has lost a permission
 
@@ -107,6 +142,7 @@ class RunOutcome:
 
         ``listed`` is the run as it was when its list was printed. Only what follows the list is printed then.
         """
+        self._show_hidden(details=details)
         if listed is not None:
             self._show_footer(code, arguments, notes, listed)
             return
@@ -116,6 +152,17 @@ class RunOutcome:
         closing = self._closing(code, notes)
         overview = Overview(self.model, self.before, self.exceptions, arguments, closing)
         for line in overview.details() if details else overview.all_lines():
+            console.say(line)
+
+    def _show_hidden(self, *, details: bool) -> None:
+        from pytest_k8sha.reports import hidden_findings
+
+        lines = hidden_findings.lines(self.hidden)
+        rest = lines[_HIDDEN_SHOWN:]
+        if rest and not details:
+            lines[_HIDDEN_SHOWN:] = [f"  and {len(rest):,} more: run with --details"]
+
+        for line in (*lines, *hidden_findings.remedy(self.hidden)):
             console.say(line)
 
     def _show_footer(
@@ -165,6 +212,8 @@ class RunOutcome:
 
         if open_problems(self.model):
             return "problems were found"
+        if self.hidden:
+            return "earlier findings could not be checked again"
         if reasons(self.model, "problems"):
             return "a check was inconclusive"
         if self.model.open_failures:

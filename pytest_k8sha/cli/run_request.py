@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -46,6 +46,8 @@ class _PreparedRun:
     earlier: list[Path]
     """The records that the run is compared with."""
     accepted: tuple[Path, list[Rule]] | None
+    archived: Path | None
+    """The previous record of the folder."""
     """The exceptions file and its rules."""
 
     @property
@@ -141,6 +143,7 @@ class RunRequest:
             folder=folder,
             earlier=self._earlier_records(compared, folder / pytest_process.RECORD, archived),
             accepted=accepted,
+            archived=archived,
         )
 
     def _earlier_records(
@@ -214,6 +217,7 @@ class RunRequest:
             model = reports.load([run.record])
             outcome = RunOutcome(run.record, model, self.fail_on, run.earlier, run.accepted)
             try:
+                outcome.track_open_findings(run.archived)
                 outcome.page  # noqa: B018 - writes the report
             finally:
                 self._write_exports(model)
@@ -236,6 +240,8 @@ class RunRequest:
 
             report = as_json(outcome.model, outcome.before, outcome.exceptions)
             paths = {"record": str(outcome.record), "page": str(outcome.page)}
+            if outcome.hidden:
+                report["not_checked_again"] = [asdict(entry) for entry in outcome.hidden]
             console.dump({"exit_code": code, **paths, **report})
             return
 

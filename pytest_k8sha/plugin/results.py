@@ -20,6 +20,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.pytest_command import REPORT_PLUGIN
 from pytest_k8sha.core.safety.hash_chain import Busy, Record, damage_warning, files, salt
+from pytest_k8sha.plugin import unread_resources
 from pytest_k8sha.plugin.failure_text import Body
 from pytest_k8sha.plugin.unusable_clusters import ATTRIBUTE
 from pytest_k8sha.rules.system_checks import omitted
@@ -61,6 +62,7 @@ class Results:
         self._described: set[str] = set()
         self._read_for_notes: set[Path] = set()
         self._written_notes = 0
+        self._unread: dict[str, dict[str, str]] = {}
         self._uids: dict[str, str] = {}
         self._clock = clock.Deadline(0)
 
@@ -209,6 +211,7 @@ class Results:
 
     def before_end(self) -> None:
         """Collects edges, notes, and the facts of clusters without results, before the run's folder is deleted."""
+        self._unread = unread_resources.collect(self.session)
         self._write_dependencies()
         self._collect_notes()
         for path in sorted(self.session.folder.path.glob("ready-*.json")):
@@ -265,13 +268,15 @@ class Results:
             return
 
         totals = Counter(result["verdict"] for result in self.results)
-        end = {
+        end: dict[str, Any] = {
             "exitstatus": status,
             "totals": dict(totals),
             "duration": round(self._clock.spent, 3),
             "interrupted": interrupted,
             "other_failures": self.other_failures,
         }
+        if self._unread:
+            end["unread"] = self._unread
         self._write("run.end", end)
 
     def _write_report(self, record: Path) -> None:

@@ -8,7 +8,7 @@ verdict of a check comes from its judge, and that of an ordinary test from pytes
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -28,7 +28,14 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.safety.json_values import plain
-from pytest_k8sha.plugin import purposes, pytest_reports, stored_findings, teams, twin_checks
+from pytest_k8sha.plugin import (
+    purposes,
+    pytest_reports,
+    stored_findings,
+    teams,
+    twin_checks,
+    unread_resources,
+)
 from pytest_k8sha.plugin.failure_text import Body
 from pytest_k8sha.plugin.item_state import Case, case_of, renew
 from pytest_k8sha.plugin.masking import mask_report, mask_result
@@ -38,6 +45,7 @@ from pytest_k8sha.rules.check_index import function_of
 from pytest_k8sha.rules.system_checks import INDEX_FILE, SYSTEM_ABSENT, api_groups, lacks_system
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.retries import Retries
     from pytest_k8sha.plugin.session import Session
 
@@ -53,6 +61,8 @@ class Verdicts:
 
     def __init__(self, session: Session) -> None:
         self.session = session
+        self._read_only: dict[str, Cluster] = {}
+        """The existing clusters that this process has only read. Elsewhere, faults make requests fail on purpose."""
         self._retrying: list[Retries] = []
         """The retry state of the clusters whose requests are repeated during the current test."""
 
@@ -89,6 +99,8 @@ class Verdicts:
         for name in names:
             cluster = session.cluster(name)
             case.connected = True
+            if cluster.only_read:
+                self._read_only[name] = cluster
             if cluster.only_read and case.is_bundled:
                 cluster.retries.enabled = True
                 self._retrying.append(cluster.retries)
@@ -128,6 +140,12 @@ class Verdicts:
             is_redacted = case is not None and _is_built_in(case)
             mask_report(report, self.session.output_mask(), traceback=not is_redacted)
         return report
+
+    def pytest_sessionfinish(self) -> None:
+        # A full disk must not prevent the teardown. The end of the record then fails too, and reports it.
+        if self._read_only:
+            with suppress(OSError):
+                unread_resources.save(self.session, self._read_only.values())
 
     def pytest_report_teststatus(self, report: Any) -> Any:
         """Shows a check as inconclusive or not evaluated, where pytest would say failed or skipped."""

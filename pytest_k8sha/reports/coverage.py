@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
-from pytest_k8sha.reports import connections, legacy_findings
+from pytest_k8sha.reports import connections, copies, legacy_findings
 from pytest_k8sha.reports.findings import Offender, stable
+from pytest_k8sha.reports.threshold import is_open
+from pytest_k8sha.reports.unread import Unread
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Finding, Result
@@ -60,6 +62,11 @@ def _is_only_prediction(result: Result) -> bool:
     return result.on_copy and (result.impact != "observe" or result.verdict not in _JUDGED)
 
 
+def _has_nothing_to_check(result: Result) -> bool:
+    """Whether a check is not evaluated because its objects are gone, and not because it could not run."""
+    return result.verdict is Verdict.NOT_EVALUATED and not is_open(result) and not result.unfinished
+
+
 class Coverage:
     """Says which subjects one check evaluated on one cluster, given its results."""
 
@@ -72,22 +79,44 @@ class Coverage:
         """The subjects that were skipped or inconclusive, except those in `exempt`."""
         self.exempt: dict[str, str] = {}
         """The subjects that the check read and does not apply to, each with the reason."""
+        self._passed: set[str] = set()
+        self._inconclusive: set[str] = set()
         for result in results:
             for finding in result.findings:
                 self._add(finding)
 
+        self._results = results
+        self._unread = [Unread(result) for result in results]
         self._filtered_out = any(result.left_out for result in results)
         self._unproved = any(map(_is_only_prediction, results))
         self._selections = [result.selection for result in results]
 
     def _add(self, finding: Finding) -> None:
-        """Notes a subject that neither passed nor failed."""
-        if finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
+        """Notes a subject that did not fail."""
+        if finding.verdict is Verdict.PASSED:
+            self._passed.add(stable(finding.subject))
+        elif finding.verdict is Verdict.NOT_EVALUATED and finding.code == NOT_APPLICABLE:
             self.exempt[stable(finding.subject)] = finding.seen
         elif finding.verdict not in _JUDGED:
-            self.unjudged.add(stable(finding.name or finding.subject))
+            names = {stable(finding.name or finding.subject)}
             # The sources of connections are grouped differently whenever one of them gets another verdict.
-            self.unjudged.update(connections.pairs(stable(finding.subject)))
+            names.update(connections.pairs(stable(finding.subject)))
+            self.unjudged |= names
+            if finding.verdict is Verdict.INCONCLUSIVE and not finding.accepted:
+                self._inconclusive |= names
+
+    def has_passed(self, offender: Offender) -> bool:
+        """Whether the record lists the subject of an earlier finding as passed, and not also as undecided."""
+        is_listed = stable(offender.subject) in self._passed
+        return is_listed and _names(offender).isdisjoint(self.unjudged)
+
+    def is_inconclusive(self, offender: Offender) -> bool:
+        """Whether the subject of an earlier finding is inconclusive, and no exception accepts that."""
+        return not _names(offender).isdisjoint(self._inconclusive)
+
+    def lost_since(self, offender: Offender) -> list[str]:
+        """Describes what the check could read when it reported an earlier finding, and cannot now."""
+        return [text for unread in self._unread for text in unread.lost_since(offender)]
 
     def in_scope(self, subject: str) -> bool:
         """Whether ``--namespace`` includes everything that a subject, or an exception's pattern, can match."""
@@ -108,8 +137,10 @@ class Coverage:
         return self.in_scope(offender.name)
 
     def left_out(self, offender: Offender) -> bool:
-        """Whether the subject of an earlier finding was skipped, inconclusive or outside the namespaces of the run."""
+        """Whether the subject of an earlier finding was skipped, inconclusive, unreadable or not selected."""
         if self._unproved and not offender.on_copy:
+            return True
+        if self.lost_since(offender) and not self.has_passed(offender):
             return True
         return not self.includes(offender) or not _names(offender).isdisjoint(self.unjudged)
 
@@ -129,6 +160,19 @@ class Coverage:
     def judged(self, offender: Offender) -> bool:
         """Whether the subject of an earlier finding was checked again."""
         return (self.complete and not self.left_out(offender)) or self.is_exempt(offender)
+
+    def is_resolved(self, offender: Offender) -> bool:
+        """Whether the results show that an earlier finding, which they lack, is gone."""
+        if self.judged(offender):
+            return True
+
+        # Without a copy, it says nothing about the cluster. With one, it has counted what it found there.
+        had_copy = any(result.measures for result in self._results)
+        if offender.check.startswith(copies.REHEARSALS) and not had_copy:
+            return False
+
+        has_no_objects = bool(self._results) and all(map(_has_nothing_to_check, self._results))
+        return has_no_objects and not self.left_out(offender)
 
 
 def _names(offender: Offender) -> set[str]:

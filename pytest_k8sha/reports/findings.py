@@ -23,6 +23,7 @@ from pytest_k8sha.reports import connections, copies, legacy_findings, narrowing
 from pytest_k8sha.reports.merge import recorded_result
 from pytest_k8sha.reports.model import Finding, ReportModel, Result
 from pytest_k8sha.reports.owners import namespace_of
+from pytest_k8sha.reports.unread import Unread
 from pytest_k8sha.rules.judge import CONTROL
 
 VARIES = "…"
@@ -89,6 +90,8 @@ class Offender:
     variant: str = field(default="", compare=False)
     replay: str = field(default="", compare=False)
     no_fix_reason: str = field(default="", compare=False)
+    unread: tuple[str, ...] | None = field(default=None, compare=False)
+    """What its check could not read when it reported it. None if the record does not say."""
 
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
@@ -156,11 +159,13 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
     failed = result.with_verdict(Verdict.FAILED)
     if not failed:
         failed = [Finding("", Verdict.FAILED, result.reason)]
+
+    unread = Unread(result)
     for finding in failed:
-        yield _offender(finding, result, foreign=foreign)
+        yield _offender(finding, result, unread, foreign=foreign)
 
 
-def _offender(finding: Finding, result: Result, *, foreign: bool) -> Offender:
+def _offender(finding: Finding, result: Result, unread: Unread, *, foreign: bool) -> Offender:
     """Returns a failed finding without the parts that vary between runs, and with its id."""
     name = stable(finding.name or finding.subject, foreign=foreign)
     breach = _breach(finding.rule, finding.cause or finding.seen, result.title)
@@ -197,6 +202,7 @@ def _offender(finding: Finding, result: Result, *, foreign: bool) -> Offender:
         variant=finding.variant,
         replay=finding.replay,
         no_fix_reason=finding.no_fix_reason,
+        unread=unread.for_objects([ref, *related]),
     )
 
 

@@ -36,6 +36,7 @@ from pytest_k8sha.reports.model import (
 from pytest_k8sha.rules.system_checks import omitted
 
 _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
+_UNREAD = reader(Annotated[dict[str, dict[str, str]], Else({})])
 _text = reader(Words)
 _EARLIEST = datetime.min.replace(tzinfo=UTC)
 _NAMESPACE_OPTION = re.compile(r"--k8sha-namespace[= ](\S+)")
@@ -93,6 +94,8 @@ class _Merger:
         self.drills = FailedDrills()
         self.patches: dict[tuple[str, str], RehearsedPatch] = {}
         self.dependencies: dict[str, DependencyMap] = {}
+        self.unread: dict[int, dict[str, dict[str, str]]] = {}
+        """What could not be listed, by the ``id`` of the run and by cluster."""
 
     def add(self, record: RecordFile | Reader) -> None:
         """Adds the lines of a record that were not seen before, and its digest."""
@@ -173,6 +176,7 @@ class _Merger:
                 run.duration = end.duration
                 run.exitstatus = end.exitstatus
                 run.other_failures = end.other_failures
+                self.unread[id(run)] = _UNREAD(data.get("unread"))
             case kind if kind not in KINDS:
                 note = f"Lines of the kind {kind!r} are not shown: a newer release wrote them. Upgrade pytest-k8sha."
                 if note not in self.notes:
@@ -234,6 +238,7 @@ class _Merger:
         by_identity: dict[tuple[object, ...], list[Entry]] = {}
         for run, entry in self.results:
             *_, result = entry
+            result.unread = self.unread.get(id(run), {}).get(result.cluster)
             # A result without a cluster is about all clusters of its run.
             names = [result.cluster] if result.cluster else run.clusters
             result.on_copy |= any((id(run), name) in self.twins for name in names)

@@ -202,6 +202,8 @@ class Result:
     """What the check declares, if it is a user's own."""
     reason_code: Annotated[ReasonCode | None, Else(None)] = field(default=None, kw_only=True)
     """None if the result passed or failed, and in the records of earlier releases."""
+    unread: Annotated[dict[str, str] | None, Else(None)] = field(default=None, kw_only=True)
+    """The resources that its run could not list on its cluster, with the reason. None if the record does not say."""
 
     @property
     def selection(self) -> Selection:

@@ -12,6 +12,7 @@ from pytest_k8sha.reports.findings import offenders
 from pytest_k8sha.reports.labels import plural
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.problems import Problem, problems
+from pytest_k8sha.reports.unread import Unread
 from pytest_k8sha.rules.judge import CONTROL
 
 if TYPE_CHECKING:
@@ -85,18 +86,31 @@ def _with_problems(model: ReportModel) -> list[Result]:
 
 
 def _incomplete(model: ReportModel) -> list[Result]:
-    """Returns the results that may lack a problem: an error ended the check, its positive control failed, or the
-    record omits findings."""
+    """Returns the results that may lack a problem: an error ended the check, its positive control failed, a list
+    that it needs timed out, or the record omits findings."""
     incomplete = []
     for result in model.with_verdict(Verdict.FAILED):
-        if result.unfinished or result.partly_kept or _has_failed_control(result):
+        if result.unfinished or result.partly_kept or _lacks_evidence(result):
             incomplete.append(result)
 
     for result in model.with_verdict(Verdict.INCONCLUSIVE):
         ran_to_end = result.unfinished == "" and result.reason_code is ReasonCode.FINDINGS
-        if not ran_to_end or _has_failed_control(result):
+        if not ran_to_end or _lacks_evidence(result):
             incomplete.append(result)
     return incomplete
+
+
+def _lacks_evidence(result: Result) -> bool:
+    return _has_failed_control(result) or (is_open(result) and Unread(result).has_error())
+
+
+def was_prevented(result: Result) -> bool:
+    """Whether an error, a failed positive control or an unknown requirement kept a check from its subjects."""
+    if not is_open(result):
+        return False
+
+    # A result that ran to its end has an empty text here, and not None.
+    return result.unfinished != "" or _has_failed_control(result)
 
 
 def _has_failed_control(result: Result) -> bool:

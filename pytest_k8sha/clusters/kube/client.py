@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 import urllib3
 
 from pytest_k8sha import __version__
-from pytest_k8sha.clusters.kube import responses
+from pytest_k8sha.clusters.kube import failed_lists, responses
 from pytest_k8sha.clusters.kube.connection import Connection, Connector, private_file
 from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.resources import Resource
@@ -85,6 +85,7 @@ class Client:
         )
         self.who = who
         self.retries = Retries()
+        self.failed_lists: dict[str, str] = {}
         self._discovery = discovery
         if guard.look is None:
             guard.look = self.look
@@ -168,7 +169,11 @@ class Client:
         try:
             # A request with its own timeout, such as that of a probe, is not retried.
             answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()
+        except TransportError as error:
+            self.failed_lists.update(failed_lists.of_request(method, path, error))
+            raise
         except ApiError as error:
+            self.failed_lists.update(failed_lists.of_request(method, path, error))
             # A 5xx may come after the object was stored; only a rejection proves that nothing was created.
             self.guard.settle(ticket, method, path, None, refused=400 <= error.status < 500)
             raise

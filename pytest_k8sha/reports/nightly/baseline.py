@@ -13,15 +13,14 @@ from typing import TYPE_CHECKING, Annotated
 from pydantic import BaseModel, Field, ValidationError
 
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.reports import copies
+from pytest_k8sha.reports import copies, hidden_findings
 from pytest_k8sha.reports.compare import by_key, continued, coverage_of
 from pytest_k8sha.reports.findings import Offender, index, match, offenders
+from pytest_k8sha.reports.hidden_findings import OpenFinding
 from pytest_k8sha.reports.problems import Problem, problems, symptoms
 from pytest_k8sha.reports.threshold import is_open, unproved
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.coverage import Coverage
     from pytest_k8sha.reports.model import ReportModel, Result
     from pytest_k8sha.reports.nightly.store import Store
 
@@ -51,6 +50,8 @@ class ClusterBaseline(BaseModel):
     """The id of each finding's problem, by the id of the finding."""
     suggestions: list[str] = []
     """The ids of the findings that belong to suggestions."""
+    hidden: list[str] = []
+    """The ids of the findings that the last night could not check again for lack of data."""
 
 
 class Baseline(BaseModel):
@@ -97,11 +98,17 @@ class Changes:
     """Why the cluster was not checked completely. It is reported on every run."""
     escalated: list[Offender] = field(default_factory=list)
     """Unchanged findings that belonged to a suggestion, and belong to a problem tonight."""
+    hidden: list[OpenFinding] = field(default_factory=list)
+    """Earlier findings that could not be checked again for lack of data."""
+
+    @property
+    def newly_hidden(self) -> list[OpenFinding]:
+        return [entry for entry in self.hidden if not entry.was_hidden]
 
     @property
     def noteworthy(self) -> bool:
         """Whether a person is to be notified."""
-        return bool(self.new or self.unjudged or self.grown or self.problem)
+        return bool(self.new or self.unjudged or self.grown or self.problem or self.newly_hidden)
 
     def without_new(self, teams: Collection[str]) -> ClusterBaseline:
         """Returns the baseline without the new findings of some teams, so that the next run reports them again."""
@@ -116,7 +123,8 @@ class Changes:
         suggestions = set(self.baseline.suggestions)
         new = [offender for offender in self.new if offender.id not in suggestions]
         grown = [result for result in self.grown if result.name in checks_with_problems]
-        return replace(self, new=[*new, *self.escalated], grown=grown)
+        hidden = [entry for entry in self.hidden if not entry.suggestion]
+        return replace(self, new=[*new, *self.escalated], grown=grown, hidden=hidden)
 
 
 def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
@@ -192,12 +200,11 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
         else:
             outcome.new.append(offender)
 
-    results = by_key(model)
-    coverages = coverage_of(results, absent)
+    coverages = coverage_of(by_key(model), absent)
     not_checked: list[Offender] = []
     for offender in absent:
         key = offender.check, offender.cluster
-        if not model.missing and _is_resolved(offender, results.get(key, []), coverages[key]):
+        if not model.missing and coverages[key].is_resolved(offender):
             outcome.resolved.append(offender)
         else:
             not_checked.append(offender)
@@ -208,6 +215,35 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     ids = before.problem_ids | problem_ids(tonight)
     baseline.problem_ids = {o.id: ids[o.id] for o in baseline.findings if o.id in ids}
     _compare_suggestions(outcome, tonight, before)
+    if not model.missing:  # a lost cluster fails the night by itself
+        _find_hidden(outcome, model, before, not_checked)
+
+
+def _find_hidden(
+    outcome: Changes, model: ReportModel, before: ClusterBaseline, not_checked: list[Offender]
+) -> None:
+    """Notes the earlier findings that a lack of data hides, or makes look like suggestions."""
+    were_suggestions = set(before.suggestions)
+    were_hidden = set(before.hidden)
+    earlier = {}
+    for offender in before.findings:
+        earlier[offender.id] = OpenFinding(
+            offender,
+            problem_id=before.problem_ids.get(offender.id, offender.id),
+            suggestion=offender.id in were_suggestions,
+            was_hidden=offender.id in were_hidden,
+        )
+
+    baseline = outcome.baseline
+    absent = [earlier[offender.id] for offender in not_checked]
+    demoted = hidden_findings.demoted(earlier.values(), set(baseline.suggestions), model)
+    outcome.hidden = [*hidden_findings.among(absent, model), *demoted]
+    baseline.hidden = [entry.finding.id for entry in outcome.hidden]
+
+    # These stay as they were reported with all data, so that the next night sees the same lack.
+    originals = {entry.finding.id: entry.finding for entry in demoted}
+    baseline.findings = [originals.get(offender.id, offender) for offender in baseline.findings]
+    baseline.suggestions = [id_ for id_ in baseline.suggestions if id_ not in originals]
 
 
 def _compare_suggestions(outcome: Changes, tonight: list[Problem], before: ClusterBaseline) -> None:
@@ -244,24 +280,3 @@ def _continued(
             since[id_] = unaccepted[0].since
             absent = [offender for offender in absent if offender not in unaccepted]
     return since, absent
-
-
-def _is_resolved(offender: Offender, results: list[Result], coverage: Coverage) -> bool:
-    """Whether the results of its check show that an earlier finding, which they lack, is gone."""
-    if coverage.judged(offender):
-        return True
-
-    # Without a copy, it says nothing about the cluster. With one, it has counted what it found there.
-    had_copy = any(result.measures for result in results)
-    if offender.check.startswith(copies.REHEARSALS) and not had_copy:
-        return False
-    return (
-        bool(results)
-        and all(map(_has_nothing_to_check, results))
-        and not coverage.left_out(offender)
-    )
-
-
-def _has_nothing_to_check(result: Result) -> bool:
-    """Whether a check is not evaluated because its objects are gone, and not because it could not run."""
-    return result.verdict is Verdict.NOT_EVALUATED and not is_open(result) and not result.unfinished

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Notification
-from pytest_k8sha.reports import copies, threshold
+from pytest_k8sha.reports import copies, hidden_findings, threshold
 from pytest_k8sha.reports.exceptions import accept_all
 from pytest_k8sha.reports.findings import (
     Offender,
@@ -168,6 +168,11 @@ def title(outcome: Outcome) -> str:
         (len(outcome.problems), "cluster", "not checked"),
         (sum(len(change.unjudged) for change in changes), "check", "without a complete verdict"),
         (sum(len(change.grown) for change in changes), "check", "with more findings"),
+        (
+            sum(len(change.newly_hidden) for change in changes),
+            "earlier finding",
+            "not checked again",
+        ),
     ):
         if count:
             parts.append(f"{plural(count, noun)} {state}")
@@ -190,6 +195,9 @@ def lines(outcome: Outcome, limit: int | None = None) -> Iterator[str]:
     yield from _first(_unchecked(outcome), limit, "cluster")
     new_problems = _new_problems(outcome)
     yield from _todo(outcome, new_problems, limit)
+    hidden = outcome.hidden(outcome.level)
+    yield from _first(hidden_findings.lines(hidden), limit, "finding")
+    yield from hidden_findings.remedy(hidden)
     yield from _first(forecasts.lines(outcome.model), limit, "forecast")
     yield from _suggestions(outcome, "")
     yield from _first(_without_verdict(outcome), limit, "check")
@@ -210,10 +218,13 @@ def screen(outcome: Outcome, arguments: str, closing: Sequence[str], limit: int)
     new_titles = [f"NEW [{reference(item)}] {item.title}" for item in new]
 
     gaps = f"k8sha findings --not-evaluated{arguments}"
+    hidden = outcome.hidden(outcome.level)
     parts = [
         Part([(0, [cut(title(outcome), 2)])]),
         listing(_unchecked(outcome), gaps),
         listing(new_titles, f"k8sha findings{arguments}"),
+        listing(hidden_findings.lines(hidden), "run with --details"),
+        Part([(1, hidden_findings.remedy(hidden))]),
         listing(forecasts.lines(outcome.model), "see the tables of the report"),
         listing(_without_verdict(outcome), gaps),
         listing(_known_causes(outcome), f"k8sha accept{arguments}"),

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha import reports
 from pytest_k8sha.core import temporary
 from pytest_k8sha.core.model import PLATFORM
-from pytest_k8sha.reports import exports, exposure, threshold
+from pytest_k8sha.reports import exports, exposure, hidden_findings, threshold
 from pytest_k8sha.reports.exceptions import Exceptions, Rule, apply
 from pytest_k8sha.reports.findings import Offender, offenders
 from pytest_k8sha.reports.model import ReportModel, Selection, severity_rank
@@ -21,6 +21,7 @@ from pytest_k8sha.reports.problems import Problem, problems
 from pytest_k8sha.reports.teams import narrow, select, team_names
 
 if TYPE_CHECKING:
+    from pytest_k8sha.reports.hidden_findings import OpenFinding
     from pytest_k8sha.reports.nightly.night import Night
 
 
@@ -104,7 +105,9 @@ class Outcome:
 
         by_cluster = {}
         for name, model in models.items():
-            by_cluster[name] = changes(model, night.baseline.of(name), night.name)
+            change = changes(model, night.baseline.of(name), night.name)
+            change.hidden = hidden_findings.unaccepted(change.hidden, model, rules, applied)
+            by_cluster[name] = change
         return cls(night, merged, models, by_cluster, applied, rules)
 
     @cached_property
@@ -203,11 +206,16 @@ class Outcome:
             if o.team in {"", PLATFORM} or selection.includes(o.namespace, o.team)
         ]
 
+    def hidden(self, level: str) -> list[OpenFinding]:
+        """Returns the earlier findings that could not be checked again, and count at a level of ``--fail-on``."""
+        hidden = [entry for change in self.changes.values() for entry in change.hidden]
+        return [entry for entry in hidden if entry.fails(level)]
+
     def fails(self, level: str) -> bool:
         """Whether the night fails at a level of ``--fail-on``."""
         if level == "new":
             return self.noteworthy or bool(self.exceptions and self.exceptions.expired)
-        return bool(self.problems or threshold.reasons(self.model, level))
+        return bool(self.problems or self.hidden(level) or threshold.reasons(self.model, level))
 
     def write_reports(self, out: Path) -> None:
         """Writes the HTML, SARIF and JUnit reports to ``out`` and to the store."""
