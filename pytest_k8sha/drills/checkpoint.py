@@ -13,6 +13,7 @@ from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.plan_file import parse_date
 from pytest_k8sha.core.processes import ProcessId
+from pytest_k8sha.core.safety.written_credentials import mask_prose
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import RaisedFinding
@@ -132,16 +133,24 @@ class Checkpoint(BaseModel):
     def answer(
         self, question: Question, text: str, name: str, findings: Iterable[RaisedFinding] = ()
     ) -> None:
-        """Stores an answer. Raises `UsageError` if it is empty, or if the question is for another person."""
+        """Stores an answer with its credentials masked. Raises `UsageError` if it is empty, or from the wrong
+        person."""
         if not text.strip() or not name.strip():
             raise UsageError("an answer needs a text and a name")
         if question.person and not same_person(name, question.person):
             problem = f"step {question.step} must be answered by another person"
             raise UsageError(problem, value=name, allowed=[question.person])
 
-        answer = Answer(
-            text=text.strip(), name=question.person or name.strip(), findings=list(findings)
-        )
+        # The expected answer is in the drill file anyway, and masking it would fail the step.
+        text = text.strip()
+        if text.casefold() != question.expect.casefold():
+            text = mask_prose(text, question.text)
+
+        masked_findings = [
+            finding.model_copy(update={"text": mask_prose(finding.text, question.text)})
+            for finding in findings
+        ]
+        answer = Answer(text=text, name=question.person or name.strip(), findings=masked_findings)
         files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 
     def answer_to(self, question: Question) -> Answer | None:

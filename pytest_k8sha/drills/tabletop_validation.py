@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.safety.written_credentials import mask_prose
 from pytest_k8sha.disaster_recovery.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import DrillSpec, Held, Location, Manual, walk
 
@@ -33,6 +34,7 @@ def errors(spec: DrillSpec, *, steps_are_valid: bool) -> _Errors:
         manual = step.manual
         if manual and spec.held:
             yield from _answer_errors(spec, spec.held, manual, (*location, "manual"))
+            yield from _credential_errors(manual, (*location, "manual"))
         elif manual and (manual.answer or manual.answered_by or manual.findings):
             message = (
                 "only a tabletop that was already held has answers in its file; add `held: {date: YYYY-MM-DD}`, "
@@ -58,3 +60,16 @@ def _answer_errors(spec: DrillSpec, held: Held, manual: Manual, location: Locati
         if finding.due < held.date:
             message = f"{finding.due} is before the tabletop; give {held.date} or a later day"
             yield (*location, "findings", index, "due"), message
+
+
+def _credential_errors(manual: Manual, location: Location) -> _Errors:
+    """Masking the answer would not be enough: the evidence also has the file and its digest."""
+    texts: dict[Location, str] = {("answer",): manual.answer}
+    for index, finding in enumerate(manual.findings):
+        texts["findings", index, "text"] = finding.text
+
+    for field, text in texts.items():
+        masked = mask_prose(text, manual.question)
+        if masked != text:
+            message = f"seems to have a credential, and the record is permanent; reword it, or write {masked!r}"
+            yield (*location, *field), message

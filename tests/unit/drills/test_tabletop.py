@@ -109,6 +109,8 @@ def test_only_a_drill_that_lists_a_raised_finding_closes_it(tmp_path: Path) -> N
         ("by: approver", "by: approver, answered_by: Sam", "steps.0.manual.answered_by"),
         ("answered_by: Sam", "", "steps.1.manual.answered_by"),
         ("2020-04-30", "2019-04-30", "steps.1.manual.findings.0.due"),
+        ("The link is dead", "The password is tulip77", "steps.1.manual.answer"),
+        ("Repair <the link>", "Replace the login root Tul1p77", "steps.1.manual.findings.0.text"),
         ("owner: Noor, ", "", "steps.1.manual.findings.0.owner"),
     ],
 )
@@ -157,3 +159,29 @@ def test_live_answers_become_findings(tmp_path: Path) -> None:
     assert raised == [("Dead link", "Noor", "9999-01-01"), ("Add legal", "Kim", "9999-02-02")]
     assert (result.verdict, result.end.status) == (Verdict.FAILED, "completed")
     assert result.participants == ["Sam"]
+
+
+def test_a_password_in_a_live_answer_reaches_no_file(tmp_path: Path) -> None:
+    body = """
+    type: tabletop
+    improvements: todo.yaml
+    steps:
+    - {name: Access, manual: {question: How do you reach the standby}}
+    """
+    runner = Runner(files.load(drill_file(tmp_path, body)), tmp_path, print)
+    answer = ["drill", "answer", "As root, the password is tulip77", "--name", "Ada"]
+    finding = ["--finding", "Rotate the password tulip77", "Noor", "9999-01-01"]
+
+    with ThreadPoolExecutor() as pool:
+        future = pool.submit(runner.run)
+        try:
+            open_question("1")
+            CliRunner().invoke(app, [*answer, *finding])
+            result = future.result(120)
+        finally:
+            runner.interrupted.set()
+
+    written = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
+    assert b"As root" in written
+    assert b"tulip77" not in written
+    assert "tulip77" not in drill.render(result)
