@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 
 import click
@@ -11,8 +10,7 @@ import click
 from pytest_k8sha import __version__
 from pytest_k8sha.cli import console, options, run
 from pytest_k8sha.cli.rbac import secrets_option
-from pytest_k8sha.core import temporary
-from pytest_k8sha.core.errors import FileProblems, UsageError
+from pytest_k8sha.core.errors import UsageError
 
 FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 IMAGE = f"localhost/k8sha:{__version__}"
@@ -57,7 +55,7 @@ IMAGE = f"localhost/k8sha:{__version__}"
     "further_files",
     type=FILE,
     multiple=True,
-    help="A file for the job's folder. Repeatable.",
+    help="A file without credentials for the job's folder. Repeatable.",
 )
 @click.option(
     "--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume."
@@ -106,9 +104,12 @@ def install(
     No cluster is contacted: `k8sha install | kubectl apply -f -` installs it. The job's environment, such as
     K8SHA_NOTIFY and the credentials of a bucket, comes from a Secret with the job's name. The job runs with
     `--fail-on problems`; `-- --fail-on new` makes it fail only on the night on which something is new.
+
+    Files with credentials, such as the kubeconfig of a persona, come from the Secret NAME-files.
     """
     import yaml
 
+    from pytest_k8sha.cli import install_files
     from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
     from pytest_k8sha.reports.nightly.store import split_bucket
     from pytest_k8sha.rules import permissions
@@ -132,7 +133,11 @@ def install(
     if exceptions:
         options.read_exceptions(exceptions)
 
-    identities = mapping.impersonated(mapping.read(tenants)) if tenants else {}
+    identities: dict[str, set[str]] = {}
+    if tenants:
+        mapped = mapping.read_file(tenants, load_kubeconfigs=False)
+        identities = mapping.impersonated(mapped.tenants)
+
     rules = [rule for _, rule in permissions.rules(suites, identities, secrets=secrets)]
     paths = [(FLEET, fleet), (TENANTS, tenants), (options.EXCEPTIONS.name, exceptions)]
     paths += [(path.name, path) for path in further_files]
@@ -149,7 +154,7 @@ def install(
         shards=shards,
         metrics_port=metrics_port or 0,
         args=[*options.split(suite), *_nightly_arguments()],
-        files=_files(paths),
+        files=install_files.read(paths, name, namespace),
         openshift=openshift,
     )
 
@@ -158,6 +163,11 @@ def install(
     console.say(
         yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip()
     )
+
+    kubeconfigs = install_files.secret_keys(installation.files)
+    if kubeconfigs:
+        command = install_files.secret_command(name, namespace, kubeconfigs)
+        console.note(f"the job reads its kubeconfigs from a Secret; create it with `{command}`")
     if image == IMAGE:
         console.note(
             f"the nodes need the image {IMAGE}: build it from ci/Containerfile, or name yours with --image"
@@ -167,6 +177,7 @@ def install(
 def _nightly_arguments() -> list[str]:
     """Returns the arguments after ``--``. They are validated now, not in the first nightly run."""
     from pytest_k8sha.cli.nightly import nightly
+    from pytest_k8sha.core.safety import written_credentials
     from pytest_k8sha.reports.nightly.team_receivers import split
 
     arguments = run.pytest_arguments()
@@ -180,6 +191,14 @@ def _nightly_arguments() -> list[str]:
             "the URL of a receiver is a secret",
             remedy="put it into the job's Secret as K8SHA_NOTIFY",
         )
+
+    for position, argument in enumerate(arguments, 1):
+        if written_credentials.first_line_in(argument):
+            problem = (
+                f"argument {position} after -- has a credential, which the CronJob would expose"
+            )
+            remedy = "put it into the job's Secret, and refer to its key as '$(KEY)'"
+            raise UsageError(problem, remedy=remedy)
     return arguments
 
 
@@ -224,42 +243,3 @@ def _check_names(name: str, namespace: str, cluster: str) -> None:
         )
         remedy = "name one that begins with k8sha; the Helm chart installs into any namespace"
         raise UsageError(problem, value=namespace, remedy=remedy)
-
-
-def _files(paths: list[tuple[str, Path | None]]) -> dict[str, str]:
-    """Returns the ConfigMap's data. Validates the fleet and mapping files at the paths that the job will see."""
-    from pytest_k8sha.clusters.kube import manifests
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS
-    from pytest_k8sha.rules.tenancy import mapping
-
-    files: dict[str, str] = {}
-    with temporary.folder() as folder:
-        for name, path in ((name, path) for name, path in paths if path):
-            if name in files or not re.fullmatch(r"[-._a-zA-Z0-9]+", name):
-                raise UsageError(
-                    "each file needs a unique name of letters, digits and . _ -", value=str(path)
-                )
-            files[name] = manifests.read(path)
-            Path(folder, name).write_text(files[name], "utf-8")
-
-        try:
-            if TENANTS in files:
-                mapping.read(Path(folder, TENANTS))
-            clusters = (
-                options.read_fleet((), Path(folder, FLEET), Registry()).clusters
-                if FLEET in files
-                else {}
-            )
-        except FileProblems as error:
-            remedy = "the job has one folder: refer to other files by their names, and add them with --file"
-            raise UsageError(str(error).replace(f"{folder}/", ""), remedy=remedy) from error
-
-    for name, order in clusters.items():
-        if order.provider != "context":
-            raise UsageError(
-                f"cluster {name}: the job cannot create one",
-                value=order.provider,
-                allowed=["context"],
-            )
-    return files

@@ -56,6 +56,11 @@ def describe(path: Path, name: str, purpose: str) -> InputFile:
     return InputFile(path=name, purpose=purpose, sha256=digest)
 
 
+def is_credential_file(path: Path, text: str) -> bool:
+    """Whether the name or the shape of a file suggests that it holds a credential."""
+    return bool(_SECRET_NAME.fullmatch(path.name.lower())) or _may_be_bare_secret(path, text)
+
+
 def not_read(name: str, purpose: str) -> InputFile:
     """Returns the entry of a file or folder that is too large, or that cannot be read."""
     return InputFile(path=_valid_text(name), purpose=purpose, kind="unreadable")

@@ -14,7 +14,8 @@ teamLabels: []         # the label keys that name a team (default: team, owner o
 teamPages: false       # store a report for each team
 teamReceivers: {}      # TEAM: the key of the job's Secret that has the team's notification URL
 teamLink: ""           # the link in a team's notification, with {night} and {team}
-files: {}              # the job's folder: exceptions.yaml, tenants.yaml, fleet.yaml and what these refer to
+files: {}              # the job's folder: exceptions.yaml, tenants.yaml, fleet.yaml and what these refer to;
+                       # kubeconfigs and other credentials come from the Secret RELEASE-files
 rules: []              # replaces the role's rules: `--values` takes the output of `k8sha rbac --tenants FILE`
 resources:
   requests: {cpu: 100m, memory: 512Mi}

@@ -111,9 +111,14 @@ class Installation:
         }
 
     def _pod(self) -> Object:
+        # The files share a folder, so that a mapping finds its kubeconfigs as it does on the user's machine.
+        sources = [
+            {"configMap": {"name": self.name}},
+            {"secret": {"name": f"{self.name}-files", "optional": True}},
+        ]
         volumes: dict[str, Object] = {
             _SCRATCH: {"name": "tmp", "emptyDir": {}},
-            "/config": {"name": "config", "configMap": {"name": self.name}},
+            "/config": {"name": "config", "projected": {"sources": sources}},
         }
         if not self.bucket:
             volumes["/records"] = {

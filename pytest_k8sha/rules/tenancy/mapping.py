@@ -104,7 +104,7 @@ def read(path: Path) -> list[Mapped]:
     return read_file(path).tenants
 
 
-def read_file(path: Path) -> MappingFile:
+def read_file(path: Path, *, load_kubeconfigs: bool = True) -> MappingFile:
     """Reads a mapping file. Paths in it are relative to its directory.
 
     Raises `FileProblems` with all errors: in the YAML, the schema and the referenced kubeconfigs, and names or
@@ -129,7 +129,7 @@ def read_file(path: Path) -> MappingFile:
                     )
 
         for role, persona in tenant.personas.items():
-            if persona.kubeconfig is None:
+            if persona.kubeconfig is None or not load_kubeconfigs:
                 continue
 
             persona.kubeconfig = path.parent / persona.kubeconfig.expanduser()

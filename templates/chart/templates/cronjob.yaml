@@ -131,7 +131,11 @@ spec:
             {{- end }}
           volumes:
           - {name: tmp, emptyDir: {}}
-          - {name: config, configMap: {name: {{ $name }}}}
+          - name: config
+            projected:
+              sources:
+              - configMap: {name: {{ $name }}}
+              - secret: {name: {{ $name }}-files, optional: true}
           {{- if not .Values.bucket }}
           - {name: records, persistentVolumeClaim: {claimName: {{ $name }}}}
           {{- end }}

@@ -19,7 +19,23 @@ FILES = {
     "local.yaml": "clusters: {eu: {provider: local}}\n",
     "mapped.yaml": "clusters: {eu: {provider: context, tenants: [{model: existing, mapping: tenants.yaml}]}}\n",
     "tenants.yaml": "tenants: [{name: a, namespaces: [a], personas: {dev: {user: ann}}}]\n",
+    "logins.yaml": "tenants: [{name: a, namespaces: [a], personas: {dev: {kubeconfig: dev.yaml}}}]\n",
+    "inline.yaml": "clusters: {eu: {provider: context, tenants: "
+    "[{model: existing, name: a, personas: {dev: {kubeconfig: dev.yaml}}}]}}\n",
 }
+CREDENTIALS = [
+    ("dev.yaml", "users:\n- name: dev\n  user:\n    token: canary\n"),
+    ("dev.json", '{"users": [{"user": {"client-key-data": "canary"}}]}'),
+    ("dev.yaml", "exec:\n  env:\n  - name: AWS_SECRET_ACCESS_KEY\n    value: canary\n"),
+    ("plan.yaml", "url: postgres://app:canary@db/orders\n"),
+    ("client.txt", "-----BEGIN PRIVATE KEY-----\ncanary\n-----END PRIVATE KEY-----\n"),
+    ("token", "canary\n"),
+]
+REFERENCES = "prometheus_token: env:METRICS_TOKEN\ntokenFile: token\npassword: file:/config/db\n"
+HELM = ["helm", "template", "k8sha", CHART, "--kube-version=1.34.0"]
+needs_helm = pytest.mark.skipif(
+    not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge"
+)
 
 
 @pytest.fixture(autouse=True)
@@ -61,6 +77,7 @@ def test_the_job_impersonates_only_the_personas_of_a_mapping() -> None:
         (["--shards", "4"], "--fleet and --bucket"),
         (["--fleet", "local.yaml"], "the job cannot create one"),
         (["--fleet", "mapped.yaml"], "add them with --file"),
+        (["--", "--push", "https://me:canary@example.com"], "$(KEY)"),
         (["--", "--paralel", "2"], "--parallel"),
         (["--", "--notify", "https://example.com/secret"], "K8SHA_NOTIFY"),
         (["--", "--notify-team", "data=https://example.com/secret"], "TEAM=env:KEY"),
@@ -75,13 +92,16 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
     assert message in done.output
 
 
-@pytest.mark.skipif(
-    not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge"
-)
+@needs_helm
 @pytest.mark.parametrize(
     ("options", "values"),
     [
         ("", ""),
+        (
+            "-- --push=https://me:$(KEY)@example.com",
+            "--set args={--push=https://me:$(KEY)@example.com}",
+        ),
+        ("--file refs.yaml", r"--set-file files.refs\.yaml=refs.yaml"),
         ("--openshift", "--set openshift=true"),
         (
             "-- --team-label=squad --team-pages --notify-team=data=env:DATA_URL --team-link=https://example.com/x",
@@ -99,6 +119,7 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
 )
 def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
     """Field by field. In addition, the chart keeps Helm from deleting the records."""
+    Path("refs.yaml").write_text(REFERENCES)
     Path("role.yaml").write_text(printed("rbac --tenants tenants.yaml"))
     command = [
         "helm",
@@ -129,3 +150,43 @@ def test_openshift_assigns_the_ids(options: str, ids: set[str]) -> None:
         "seccompProfile",
         *ids,
     }
+
+
+@pytest.mark.parametrize("options", ["--tenants logins.yaml", "--fleet inline.yaml"])
+def test_the_kubeconfig_of_a_persona_comes_from_a_secret(options: str) -> None:
+    """It need not exist on this machine. The printed command creates the Secret that the pod mounts."""
+    done = CliRunner().invoke(app, ["install", *options.split()])
+
+    pod = by_kind(done.stdout)["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    (config,) = (volume for volume in pod["volumes"] if volume["name"] == "config")
+    secret = config["projected"]["sources"][1]["secret"]["name"]
+    assert f"create secret generic {secret} --from-file=dev.yaml" in done.stderr
+
+
+@pytest.mark.parametrize(("name", "text"), CREDENTIALS)
+def test_a_file_with_a_credential_is_refused(name: str, text: str) -> None:
+    Path(name).write_text(text)
+
+    done = CliRunner().invoke(app, ["install", "--file", name])
+
+    assert (done.exit_code, done.stdout) == (2, "")
+    assert "canary" not in done.output
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    "values",
+    [
+        *({"files": {name: text}} for name, text in CREDENTIALS),
+        {"args": ["--notify", "https://example.com/canary"]},
+        {"args": ["--push=https://me:canary@example.com"]},
+    ],
+)
+def test_the_chart_refuses_a_credential(values: dict[str, Any]) -> None:
+    Path("values.yaml").write_text(yaml.safe_dump(values))
+
+    done = processes.run([*HELM, "--values=values.yaml"], timeout=120, check=False)
+
+    assert (done.code, done.stdout) == (1, "")
+    assert "Secret k8sha" in done.stderr
+    assert "canary" not in done.stderr
