@@ -331,3 +331,49 @@ def test_a_check_that_did_not_run_closes_nothing(report):
     assert changes(nothing_to_check, stored(NO_PRESTOP), "new").resolved
     assert not changes(not_run, stored(NO_PRESTOP), "new").resolved
     assert not changes(not_selected, stored(NO_PRESTOP), "new").resolved
+
+
+# --- what the cluster reports itself ----------------------------------------------------------------------------------
+
+NOT_RUNNING = "AVL-RUN-001", CACHE, "pods-not-running"
+
+
+def failures(*findings):
+    return [result(check, finding(subject, "failed", code)) for check, subject, code in findings]
+
+
+@pytest.mark.parametrize(
+    ("known", "status"),
+    [
+        (NOT_RUNNING, ("AVL-RUN-002", CACHE, "unschedulable")),
+        (NOT_RUNNING, ("AVL-RUN-002", CACHE, "keeps-restarting")),
+        (NOT_RUNNING, ("AVL-RUN-003", CACHE, "pods-not-created")),
+        (
+            ("RST-JOB-001", "CronJob shop/dump", "job-failed"),
+            ("AVL-RUN-002", "CronJob shop/dump", "run-failed"),
+        ),
+    ],
+)
+def test_a_status_that_confirms_a_known_outage_is_not_news(report, known, status):
+    before = report(*failures(known))
+    now = report(*failures(known, status))
+
+    assert changes(now, stored(known), "new").new == []
+    assert compare(now, before).findings_new == []
+    assert exceptions.apply(now, [exception(*known)]).problems == 1
+
+
+@pytest.mark.parametrize(
+    ("known", "status"),
+    [
+        (("AVL-STA-006", CACHE, "no-node"), ("AVL-RUN-002", CACHE, "unschedulable")),
+        (NOT_RUNNING, ("AVL-RUN-002", CACHE, "deletion-stuck")),
+        (NOT_RUNNING, ("AVL-RUN-002", DATABASE, "unschedulable")),
+    ],
+    ids=["a prediction came true", "another cause", "another object"],
+)
+def test_a_status_that_says_more_is_news(report, known, status):
+    now = report(*failures(known, status))
+
+    assert [each.check for each in changes(now, stored(known), "new").new] == ["AVL-RUN-002"]
+    assert len(exceptions.apply(now, [exception(*known)]).accepted) == 1

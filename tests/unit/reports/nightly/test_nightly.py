@@ -49,6 +49,7 @@ class Site:
     uid: str = "uid-1"
     nights: int = 0
     facts: dict[str, Any] = field(default_factory=dict)
+    unread: dict[str, str] = field(default_factory=dict)
 
     def night(self, data: dict[str, Any] | list[dict[str, Any]] | None, *options: str) -> Result:
         def observe(name: str, path: Path, earlier: Path | None) -> None:
@@ -64,7 +65,7 @@ class Site:
                     *(data if isinstance(data, list) else [data]),
                 ):
                     record.append("result", {**item, "cluster": name})
-                record.append("run.end", {"other_failures": 0})
+                record.append("run.end", {"other_failures": 0, "unread": {name: self.unread}})
 
         self.nights += 1
         self.hook.bodies.clear()
