@@ -91,6 +91,10 @@ def _adds_nothing(finding: Offender, cause: Cause) -> bool:
     if own.name in _MEASURED_TWICE and own.name == cause.name:
         return True
 
+    # A claim lacks a recent backup because of the schedule or job that is known to fail.
+    if own.name == "no-recent-backup" and finding.symptom_of == cause.name:
+        return True
+
     # The cluster's own report of a known outage. One that affects the whole cluster goes beyond it.
     if own.name in joining.EXPLAINED_BY and not own.cluster_wide:
         has_happened = cause.name in _OUTAGES or cause.name in joining.EXPLAINED_BY
