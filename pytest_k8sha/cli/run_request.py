@@ -218,10 +218,15 @@ class RunRequest:
             outcome = RunOutcome(run.record, model, self.fail_on, run.earlier, run.accepted)
             try:
                 outcome.track_open_findings(run.archived)
-                outcome.page  # noqa: B018 - writes the report
             finally:
-                self._write_exports(model)
+                self._write_page_and_exports(outcome)
         return outcome
+
+    def _write_page_and_exports(self, outcome: RunOutcome) -> None:
+        try:
+            outcome.page  # noqa: B018 - writes the report
+        finally:
+            self._write_exports(outcome.model)
 
     def _write_exports(self, model: ReportModel) -> None:
         if not (self.sarif or self.junit or self.openreports or self.dot):

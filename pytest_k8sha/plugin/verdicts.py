@@ -62,7 +62,7 @@ class Verdicts:
     def __init__(self, session: Session) -> None:
         self.session = session
         self._read_only: dict[str, Cluster] = {}
-        """The existing clusters that this process has only read. Elsewhere, faults make requests fail on purpose."""
+        """The copies, and the existing clusters that are only read. Elsewhere, faults make requests fail on purpose."""
         self._retrying: list[Retries] = []
         """The retry state of the clusters whose requests are repeated during the current test."""
 
@@ -99,7 +99,7 @@ class Verdicts:
         for name in names:
             cluster = session.cluster(name)
             case.connected = True
-            if cluster.only_read:
+            if cluster.only_read or cluster.state.provider == "twin":
                 self._read_only[name] = cluster
             if cluster.only_read and case.is_bundled:
                 cluster.retries.enabled = True

@@ -10,9 +10,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.reports import copies, threshold
+from pytest_k8sha.reports import threshold
 from pytest_k8sha.reports.compare import by_key, coverage_of
 from pytest_k8sha.reports.findings import INCONCLUSIVE, Offender, foreign_clusters, identify
 from pytest_k8sha.reports.labels import listed, plural
@@ -94,16 +93,7 @@ def _reason(finding: Offender, results: list[Result], coverage: Coverage) -> str
         return "is inconclusive for it"
     if any(map(threshold.was_prevented, results)):
         return "did not finish"
-    if any(map(_lacked_copy, results)):
-        return "had no copy of the cluster"
     return ""
-
-
-def _lacked_copy(result: Result) -> bool:
-    """Whether a rehearsal could not start. With a copy, it has counted what it found there."""
-    is_rehearsal = result.check.startswith(copies.REHEARSALS)
-    is_skipped = result.verdict is Verdict.NOT_EVALUATED and result.reason_code is ReasonCode.OTHER
-    return is_rehearsal and is_skipped and not result.measures
 
 
 def unaccepted(

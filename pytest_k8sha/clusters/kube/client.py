@@ -158,7 +158,9 @@ class Client:
         Raises `ApiError` for a status of 400 or more, `TransportError` when no usable answer came, and `ImpactRefused`
         when the request is above the cluster's ceiling.
         """
-        ticket = self.guard.admit(method, path, query, body, self.who)
+        # On a copy, the guard refuses a list that its source refused.
+        with failed_lists.noted(self.failed_lists, method, path):
+            ticket = self.guard.admit(method, path, query, body, self.who)
 
         def send() -> Any:
             response = self._send(
@@ -168,12 +170,9 @@ class Client:
 
         try:
             # A request with its own timeout, such as that of a probe, is not retried.
-            answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()
-        except TransportError as error:
-            self.failed_lists.update(failed_lists.of_request(method, path, error))
-            raise
+            with failed_lists.noted(self.failed_lists, method, path):
+                answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()
         except ApiError as error:
-            self.failed_lists.update(failed_lists.of_request(method, path, error))
             # A 5xx may come after the object was stored; only a rejection proves that nothing was created.
             self.guard.settle(ticket, method, path, None, refused=400 <= error.status < 500)
             raise

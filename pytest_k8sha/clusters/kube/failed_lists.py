@@ -5,6 +5,9 @@ Many checks go on without a kind that they may not read. Reports need this to te
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.safety.guard import Target
 
@@ -18,7 +21,17 @@ NAMESPACED = "namespaces/"
 _NOTHING_HIDDEN = frozenset({404, 405, 410})
 
 
-def of_request(method: str, path: str, error: RequestError) -> dict[str, str]:
+@contextmanager
+def noted(failures: dict[str, str], method: str, path: str) -> Iterator[None]:
+    """Adds the resource to ``failures`` if the request is a list, and the block raises `RequestError`."""
+    try:
+        yield
+    except RequestError as error:
+        failures.update(_of_request(method, path, error))
+        raise
+
+
+def _of_request(method: str, path: str, error: RequestError) -> dict[str, str]:
     """Returns the resource of a failed list with the reason, such as ``{"jobs.batch": "forbidden"}``. Empty for any
     other request."""
     target = Target.of(path)
