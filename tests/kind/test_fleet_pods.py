@@ -129,7 +129,7 @@ def test_a_service_that_pods_do_not_reach_fails(
 
 def test_the_machine_of_the_run_has_an_address_for_it(shop: Shop) -> None:
     """The name that no pod knows leads somewhere from here: only a pod shows that it is of no use to pods."""
-    with name_server.serving({"shop.fleet.svc": "127.0.0.2"}) as server:
+    with name_server.serving({"shop.fleet.svc.cluster.local": "127.0.0.2"}) as server:
         services = MUTANTS["name-of-this-machine"].plan["services"]
         (lead,) = service_dns.resolve_services(shop.plan(services, resolvers={"east": server}))
     assert lead.addresses == ("127.0.0.2",)

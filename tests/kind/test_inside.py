@@ -122,7 +122,8 @@ def test_a_pod_connects_and_resolves_names(web, url):
 
 
 NEVER_UP = {
-    "http://nobody.{namespace}.svc/hostname": "no such host",
+    # With the final dot, the cluster DNS answers by itself, and asks no upstream server.
+    "http://nobody.{namespace}.svc.cluster.local./hostname": "no such host",
     "http://web.{namespace}.svc/echo?msg=sorry&code=503": "wrong answer",
     "tcp://{pod}:9": "refused",
     "dns://{dns}/nobody.{namespace}.svc.cluster.local": "NXDOMAIN|no address",
