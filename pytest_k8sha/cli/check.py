@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 @options.teams
 @options.team_label
 @options.check_registry
+@options.api_only
 @options.results
 @options.debug
 def check(

@@ -45,6 +45,7 @@ COUNT = click.IntRange(min=1)
     help="Also rehearse losses and an upgrade on a copy, as `k8sha check` does.",
 )
 @options.check_registry
+@options.api_only
 @click.option(
     "--records",
     default="k8sha-records",

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable
+from contextlib import nullcontext
+from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
@@ -232,6 +235,24 @@ def _registries(
     from pytest_k8sha.whatif.selection import registries
 
     return registries(_names(ctx, param, values))
+
+
+def api_only(function: F) -> F:
+    """Adds ``--api-only``, which applies until the command ends, also to the pytest that it starts."""
+
+    @wraps(function)
+    def command(*args: Any, **kwargs: Any) -> Any:
+        from pytest_k8sha.core.api_only import VARIABLE, enforced
+
+        is_requested = kwargs.pop("api_only", False) or os.environ.get(VARIABLE)
+        with enforced() if is_requested else nullcontext():
+            return function(*args, **kwargs)
+
+    return click.option(
+        "--api-only",
+        is_flag=True,
+        help="Connect to nothing but the Kubernetes API, and download nothing. What needs more does not pass.",
+    )(cast("F", command))
 
 
 def check_registry(function: F) -> F:

@@ -54,6 +54,7 @@ class WithRest(click.Command):
     "--keep", is_flag=True, help="Keep the clusters after the run; `k8sha down NAME` deletes one."
 )
 @options.check_registry
+@options.api_only
 @options.results
 @options.debug
 def run(

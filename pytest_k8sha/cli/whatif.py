@@ -65,6 +65,7 @@ _MANIFESTS = click.Path(path_type=Path, exists=True)
 @options.teams
 @options.team_label
 @options.check_registry
+@options.api_only
 @options.results
 @options.debug
 def whatif(

@@ -364,6 +364,10 @@ class RequirementUnknown(NotEvaluated):
     revoking a permission does not silence a check."""
 
 
+class ConnectionDisabled(NotEvaluated):
+    """``--api-only`` does not allow a connection. It is no `OSError`, so that nothing takes it for an outage."""
+
+
 class NodesSimulated(NotEvaluated):
     """Pods do not run on the nodes of the cluster. A check that needs them does not apply; any other test needs the
     marker ``k8sha_requires`` to be skipped."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from pytest_k8sha.core import clock, trust_store
+from pytest_k8sha.core import api_only, clock, trust_store
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
@@ -65,6 +65,7 @@ def ask(
     if proxy:
         from pytest_k8sha.core import http_proxy  # only a proxy needs urllib3
 
+        api_only.admit_url(url)
         return Reply(*http_proxy.send(proxy, method, url, body, headers or {}, deadline))
 
     parts = urlsplit(url)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import clock, commands, fork, preexec, signals
+from pytest_k8sha.core import api_only, clock, commands, fork, preexec, signals
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 
 _WATCH_EVERY = 1.0
@@ -278,6 +278,7 @@ def start(
     ``pass_fds``: open files that the program inherits under the same numbers.
     Raises `ProgramUnavailable` when there is no such program.
     """
+    api_only.admit_program(argv)
     arguments = [str(argument) for argument in argv]
     with contextlib.ExitStack() as stack:
         out: Any = stack.enter_context(log.open("ab")) if log else subprocess.DEVNULL
@@ -320,6 +321,7 @@ def start(
     return Program(popen, arguments[0], watchdog, own_hostname)
 
 
+@api_only.exempt()
 def can_set_hostname() -> bool:
     """Returns whether `start` can give a program its own host name on this machine."""
     program = start([sys.executable, "-I", "-S", "-c", ""], hostname="k8sha")
@@ -354,6 +356,7 @@ def run(
     Raises `ProgramFailed` when it does not end in time or, with ``check``, when its exit code is
     not 0, and `ProgramUnavailable` when there is no such program.
     """
+    api_only.admit_program(argv)
     whole = whole or signals.held()
     arguments = [str(argument) for argument in argv]
     pipes: dict[str, Any] = dict.fromkeys(
@@ -452,6 +455,7 @@ def interactive(
     process calls that function instead. The program inherits the open files ``pass_fds``. ``meanwhile`` is called
     while it runs; an error of that function is raised only after the program has ended.
     """
+    api_only.admit_program(argv)
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
     with contextlib.closing(Watchdog()) as watchdog:
         if main is None:

@@ -13,6 +13,7 @@ DEFAULT_KUBERNETES = "1.36.3"
 NO_HOME = "the current user has no home directory: HOME is not set, and /etc/passwd has no entry for the user"
 
 ENVIRONMENT = {
+    "K8SHA_API_ONLY": "if not empty, as --api-only for check, nightly, run, whatif and pytest",
     "K8SHA_BIN_DIR": "a folder with etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kwok",
     "KUBEBUILDER_ASSETS": "the same, under the name that envtest uses; searched second",
     "K8SHA_CACHE": "the folder for downloaded programs and other cached files (default: the user's cache directory)",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,6 +29,7 @@ def activate(config: pytest.Config) -> Session:
     from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.plugin import provision, registration
 
+    _enforce_api_only(config)
     try:
         session = sessions.Session(config, provision)
         session.validate()
@@ -36,6 +39,16 @@ def activate(config: pytest.Config) -> Session:
     config.stash[sessions.KEY] = session
     registration.register(session)
     return session
+
+
+def _enforce_api_only(config: pytest.Config) -> None:
+    """Applies ``--k8sha-api-only``, if it was given, until pytest ends."""
+    from pytest_k8sha.core import api_only
+
+    if config.option.k8sha_api_only or os.environ.get(api_only.VARIABLE):
+        stack = ExitStack()
+        stack.enter_context(api_only.enforced())
+        config.add_cleanup(stack.close)
 
 
 def serve(config: pytest.Config) -> None:

@@ -77,6 +77,12 @@ def add_options(parser: pytest.Parser) -> None:
         help="the highest impact of this run on any cluster: observe, rehearse, exercise or disrupt; it lowers a "
         "cluster's own ceiling and never raises it; checks that need more are not evaluated",
     )
+    group.addoption(
+        "--k8sha-api-only",
+        action="store_true",
+        help="connect to nothing but the Kubernetes API, download nothing, and lower the impact to at most rehearse; "
+        "what needs more does not pass",
+    )
     add_repeatable(
         "--k8sha-namespace",
         "NAME",
@@ -253,13 +259,14 @@ def add_options(parser: pytest.Parser) -> None:
 
 
 def named(config: pytest.Config) -> bool:
-    """Returns whether the user gave clusters or output options. If so, they are validated before collection."""
+    """Returns whether the user gave an option that must be validated or applied before collection."""
     option = config.option
     return bool(
         option.k8sha_cluster
         or option.k8sha_fleet
         or option.k8sha_out
         or option.k8sha_record
+        or option.k8sha_api_only
         or config.getini("k8sha_clusters")
         or config.getini("k8sha_fleet")
     )
@@ -326,7 +333,6 @@ class Options:
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
-        from pytest_k8sha.core.model import Impact
         from pytest_k8sha.suites.availability.control_plane_thresholds import read as read_goals
         from pytest_k8sha.whatif.selection import registries
 
@@ -337,11 +343,10 @@ class Options:
 
         out, record = _out_and_record(config)
         compare = [config.invocation_params.dir / path for path in option.k8sha_compare]
-        impact = _value(config, "k8sha_impact")
         return cls(
             clusters=clusters,
             fleet=fleet,
-            impact=Impact.parse(impact) if impact else None,
+            impact=_impact(config),
             record=record,
             out=out,
             compare=tuple(compare),
@@ -369,6 +374,19 @@ def _value(config: pytest.Config, name: str) -> str:
     """Returns an option from the command line, else from the ini file."""
     value: str = config.getoption(name) or config.getini(name)
     return value
+
+
+def _impact(config: pytest.Config) -> Impact | None:
+    """Returns the upper limit of the run's impact, if it has one."""
+    from pytest_k8sha.core import api_only
+    from pytest_k8sha.core.model import Impact
+
+    value = _value(config, "k8sha_impact")
+    limits = [Impact.parse(value)] if value else []
+    # Above this, pods make connections too, and undoing a fault may need one.
+    if api_only.is_enforced():
+        limits.append(Impact.REHEARSE)
+    return min(limits, default=None)
 
 
 def _values(config: pytest.Config, name: str) -> tuple[str, ...]:

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import api_only, clock
 from pytest_k8sha.core.errors import (
+    ConnectionDisabled,
     ImpactRefused,
     Inconclusive,
     K8shaError,
@@ -72,6 +73,7 @@ class Verdicts:
             return
 
         renew(item)
+        api_only.take_refusal()  # one from before this test says nothing about it
         case = case_of(item)
         if case is None:
             return
@@ -187,6 +189,9 @@ class Verdicts:
         if unusable:
             self._report_unusable(report, unusable)
             return
+
+        if error is None and case.judged:
+            error = _caught_refusal(case)
 
         verdict, reason = _verdict_of(case, report, error)
         is_unmet = verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}
@@ -339,6 +344,16 @@ def _error_of(case: Case, call: pytest.CallInfo[None]) -> BaseException | None:
     return error
 
 
+def _caught_refusal(case: Case) -> ConnectionDisabled | None:
+    """Returns the refusal of ``--api-only`` that a check has caught, if the check would otherwise pass."""
+    refusal = api_only.take_refusal()
+    if refusal is None:
+        return None
+
+    verdict, _ = case.judge.conclude()
+    return refusal if verdict is Verdict.PASSED else None
+
+
 def _translate(error: BaseException) -> BaseException:
     """Converts pytest's skip and fail exceptions to this project's errors."""
     if isinstance(error, pytest.skip.Exception):
@@ -408,9 +423,9 @@ def _needs_diagnostics(case: Case, call: pytest.CallInfo[None], report: pytest.T
 
 def _is_test_error(case: Case, error: NotEvaluated) -> bool:
     """Returns whether an ordinary test requested something impossible: a kind that is not served (such as a misspelt
-    one), a running pod on a simulated node, or a write above the impact ceiling. A skip would hide that the test never
-    ran. A test declares its requirements with markers."""
-    impossible = isinstance(error, (KindNotServed, NodesSimulated))
+    one), a running pod on a simulated node, a write above the impact ceiling, or a disabled connection. A skip would
+    hide that the test never ran. A test declares its requirements with markers."""
+    impossible = isinstance(error, (KindNotServed, NodesSimulated, ConnectionDisabled))
     return case.spec is None and (impossible or isinstance(error.__cause__, ImpactRefused))
 
 

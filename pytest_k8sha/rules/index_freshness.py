@@ -63,15 +63,16 @@ def _problem_with(index: Path) -> str:
 
 def _compare_with_generator(index: Path) -> str:
     """Runs the generator in a process of its own, so that this one does not import every check."""
-    from pytest_k8sha.core import processes  # most commands never get here
+    from pytest_k8sha.core import api_only, processes  # most commands never get here
 
     search_path = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
-    done = processes.run(
-        [sys.executable, ROOT / GENERATOR, "--check", index.name],
-        env={**os.environ, "PYTHONPATH": search_path, "PYTHONSAFEPATH": "1"},
-        timeout=_TIMEOUT,
-        check=False,
-    )
+    with api_only.exempt():
+        done = processes.run(
+            [sys.executable, ROOT / GENERATOR, "--check", index.name],
+            env={**os.environ, "PYTHONPATH": search_path, "PYTHONSAFEPATH": "1"},
+            timeout=_TIMEOUT,
+            check=False,
+        )
     if done.code == 0:
         return ""
     if done.code == STALE:

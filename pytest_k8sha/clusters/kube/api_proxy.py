@@ -24,7 +24,7 @@ from yaml import YAMLError
 from pytest_k8sha.clusters.kube import protobuf
 from pytest_k8sha.clusters.kube.foreign_requests import read_secrets_again
 from pytest_k8sha.clusters.kube.kubeconfig import single_context
-from pytest_k8sha.core import files, yaml_io
+from pytest_k8sha.core import api_only, files, yaml_io
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError
 
 if TYPE_CHECKING:
@@ -49,6 +49,7 @@ class ApiProxy:
         handler = partial(_Handler, client, relay or client.relay, prefix)
         self._server = _Server((HOST, 0), handler)
         self.url = f"http://{HOST}:{self._server.server_port}{prefix}"
+        api_only.allow(self.url)
         serve = partial(self._server.serve_forever, poll_interval=0.05)  # `close` waits that long
         threading.Thread(target=serve, name="k8sha-api-proxy", daemon=True).start()
 

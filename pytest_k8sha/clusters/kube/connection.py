@@ -30,7 +30,7 @@ from pytest_k8sha.clusters.kube.credential_source import (
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.clusters.kube.tls import pooled, unverified
 from pytest_k8sha.clusters.kube.user_credentials import source_of
-from pytest_k8sha.core import files
+from pytest_k8sha.core import api_only, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.lazy import cached_property
 
@@ -246,6 +246,10 @@ class Connector:
         host = str(self.cluster["server"]).split("?")[0].rstrip("/")
         verify = not self.cluster.get("insecure-skip-tls-verify")
         proxy = self.cluster.get("proxy-url") or ""
+        if api_only.is_enforced():
+            api_only.allow(host)
+            api_only.allow(proxy_of(host, proxy))
+
         compression = not self.cluster.get("disable-compression")
         return Connection(host, verify, tls, proxy, source, credential.certificate, compression)
 

@@ -16,7 +16,7 @@ from urllib.parse import quote_plus, urlencode
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from pytest_k8sha.clusters.kube.proxies import proxy_of
-from pytest_k8sha.core import clock, trust_store
+from pytest_k8sha.core import api_only, clock, trust_store
 from pytest_k8sha.core.errors import EnvironmentFailure
 
 T = TypeVar("T")
@@ -84,6 +84,7 @@ class IdToken:
                 form | {"client_id": client} | ({"client_secret": secret} if secret else {}),
             )
 
+    @api_only.exempt()  # without the login, there is no API
     def _request(
         self,
         url: str,

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube.credential_source import Credential
-from pytest_k8sha.core import processes
+from pytest_k8sha.core import api_only, processes
 from pytest_k8sha.core.errors import EnvironmentFailure, ProgramFailed, ProgramUnavailable
 
 TIMEOUT = 120.0
@@ -26,6 +26,7 @@ VERSIONS = (f"{GROUP}/v1", f"{GROUP}/v1beta1")
 CLUSTER_EXTENSION = f"{GROUP}/exec"
 
 
+@api_only.exempt()  # without the login, there is no API
 def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credential:
     """Runs the plugin, and passes ``cluster`` as its cluster information. Raises `EnvironmentFailure`."""
     command = str(plugin["command"])

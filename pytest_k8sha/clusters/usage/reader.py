@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.usage import attribution, control_plane, metrics_api
 from pytest_k8sha.clusters.usage.model import ControlPlaneUsage, Peaks, Usage
 from pytest_k8sha.clusters.usage.options import MonitoringOptions
 from pytest_k8sha.clusters.usage.support import USAGE_SUPPORT
+from pytest_k8sha.core import api_only
 from pytest_k8sha.core.errors import ApiError, RequestError
 
 if TYPE_CHECKING:
@@ -48,6 +49,7 @@ def _read(lists: Snapshot, namespaces: Collection[str]) -> Usage:
     return replace(sample, peaks=source.peaks)
 
 
+@api_only.reported_by_caller()
 def _read_peaks(options: MonitoringOptions) -> Peaks:
     for support in USAGE_SUPPORT:
         peaks = support.read_peaks(options)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Self
 
 from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
-from pytest_k8sha.core import clock, descriptors
+from pytest_k8sha.core import api_only, clock, descriptors
 from pytest_k8sha.core.errors import K8shaError
 
 HOST = "127.0.0.1"
@@ -34,6 +34,7 @@ class PortForward:
         self._timeout = CONNECT_TIMEOUT if timeout is None else timeout
         self._listener = socket.create_server((HOST, port))
         self.port: int = self._listener.getsockname()[1]
+        api_only.allow(f"{HOST}:{self.port}")
         self._open: set[socket.socket] = set()
         self._closed = threading.Event()
 

@@ -9,6 +9,7 @@ from statistics import median
 from typing import Any, NamedTuple
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ConnectionDisabled
 from pytest_k8sha.faults.probes.protocols import Result, failure
 from pytest_k8sha.faults.probes.sample import Outcome
 from pytest_k8sha.faults.probes.sender import asker
@@ -57,6 +58,8 @@ def ask(
             try:
                 async with asyncio.timeout(timeout):
                     result = await client.ask(secrets.token_hex(6))
+            except ConnectionDisabled:
+                raise  # it says nothing about the target
             except Exception as error:  # noqa: BLE001 - every error is recorded in the reply
                 result = failure(error)
             replies.append(Reply(result, clock.now() - began))

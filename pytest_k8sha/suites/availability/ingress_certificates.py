@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.providers.base import Listener
-from pytest_k8sha.core import commands
+from pytest_k8sha.core import api_only, commands
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.probes import control_plane, tls_handshake
@@ -33,7 +34,6 @@ from pytest_k8sha.suites.availability.certificates import lasting
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.rules.judge import Judge
 
 AT_ONCE = 8
@@ -245,8 +245,15 @@ def judge_hosts(
             return
         raise NotEvaluated("there is no Ingress with spec.tls, and no Gateway listener with TLS")
 
+    presented: dict[tuple[str, str], Certificate] = {}
+    if api_only.is_enforced():
+        reason = f"{api_only.OPTION} does not allow TLS handshakes, so only stored certificates are checked"
+        yield Finding.skipped(ObjectRef.for_name("served certificates"), reason)
+    else:
+        presented = _presented_certificates(cluster, tls_hosts)
+
     sources = CertificateSources(
-        _presented_certificates(cluster, tls_hosts),
+        presented,
         cache(lambda namespace, name: _secret_certificate(cluster, namespace, name)),
         _managed_certificates(cluster),
     )

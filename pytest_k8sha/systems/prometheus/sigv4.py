@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from pytest_k8sha.core import api_only
 from pytest_k8sha.extension import Inconclusive, UsageError
 
 SECRET_HEADERS = ("Authorization", "X-Amz-Security-Token")
@@ -29,6 +30,9 @@ class Signer:
         from botocore.auth import SigV4Auth
         from botocore.awsrequest import AWSRequest
         from botocore.exceptions import BotoCoreError, ClientError
+
+        # The SDK may start a credential process, whose connections cannot be refused.
+        api_only.refuse("the lookup of AWS credentials")
 
         try:
             credentials = self._session.get_credentials()

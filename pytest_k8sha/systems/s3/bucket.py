@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import api_only, clock
 from pytest_k8sha.disaster_recovery.backup.files import below
 from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
 from pytest_k8sha.faults.probes.interval import Interval
@@ -132,6 +132,9 @@ class Folder:
 
 def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any:
     """Returns a boto3 client with timeouts. Raises `EnvironmentFailure` if the ``s3`` extra is not installed."""
+    # boto3 would take a refusal for a network error, and retry.
+    api_only.refuse("connections to S3")
+
     try:
         import boto3
         from botocore.config import Config

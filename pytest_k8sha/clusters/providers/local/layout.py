@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import api_only
+
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 
@@ -64,7 +66,10 @@ class Layout:
     def of(
         cls, name: str, folder: Path, members: int, ports: list[int], *, links: bool = False
     ) -> Layout:
-        """Assigns ``ports`` to the members. Their number must be `ports_needed`."""
+        """Assigns ``ports`` to the members. Their number must be `ports_needed`. ``--api-only`` allows them."""
+        for port in ports:
+            api_only.allow(f"127.0.0.1:{port}")
+
         stable = ports[0]
         rest = iter(ports[1:])
         planned = []

@@ -16,7 +16,7 @@ from pytest_k8sha.clusters.providers.local import build, conda, download
 from pytest_k8sha.clusters.providers.local.commands import ETCDCTL, ETCDUTL, KUBECTL
 from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter, span
-from pytest_k8sha.core import files, processes
+from pytest_k8sha.core import api_only, files, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable, WaitTimeout
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ class ProgramSources:
         """The setting that disables all sources; empty if there is none."""
         if self.settings.mirror == NO_DOWNLOAD:
             return f"K8SHA_MIRROR={NO_DOWNLOAD}"
-        return ""
+        return api_only.OPTION if api_only.is_enforced() else ""
 
     def of(self, family: Family, notes: list[str]) -> list[ProgramSource]:
         """Returns the sources available on this machine, in order. Adds to ``notes`` why any other is unavailable."""

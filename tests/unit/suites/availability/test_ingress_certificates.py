@@ -16,6 +16,7 @@ import pytest
 from cryptography import x509
 
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
+from pytest_k8sha.core import api_only
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
@@ -160,6 +161,25 @@ def test_the_controller_is_that_of_the_class(shown: bool, monkeypatch: pytest.Mo
     cluster: Any = SimpleNamespace(snapshot=SimpleNamespace(list=look), resource=lambda *_: secrets)
     (seen,) = ingress_certificates.judge_hosts(cluster, [one], 1.0)
     assert seen.verdict is (Verdict.FAILED if shown else Verdict.INCONCLUSIVE)
+
+
+def test_api_only_names_the_handshakes_and_still_checks_the_secret(monkeypatch):
+    monkeypatch.setattr(
+        ingress_certificates.control_plane, "server_time", lambda _: NOW.timestamp()
+    )
+    nginx = {"metadata": {"name": "nginx"}, "spec": {"controller": "k8s.io/ingress-nginx"}}
+    web = ingress({"hosts": ["a.example"], "secretName": "deleted"})
+    web["spec"]["ingressClassName"] = "nginx"
+    web["status"] = {"loadBalancer": {"ingress": [{"ip": "127.0.0.1"}]}}
+    cluster = SimpleNamespace(
+        snapshot=SimpleNamespace(list=lambda _, kind: [nginx] if kind == "IngressClass" else []),
+        resource=lambda *_: SimpleNamespace(find=lambda *_: None),
+    )
+
+    with api_only.enforced():
+        findings = list(ingress_certificates.judge_hosts(cluster, [web], 1.0))
+
+    assert [finding.verdict for finding in findings] == [Verdict.NOT_EVALUATED, Verdict.FAILED]
 
 
 def test_a_controllers_own_certificate_proves_nothing() -> None:
