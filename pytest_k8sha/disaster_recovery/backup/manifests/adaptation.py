@@ -129,7 +129,8 @@ def _adapt_definition(definition: Object, *, disconnect: bool) -> list[str]:
         del definition["spec"]["preserveUnknownFields"]
         for version in _items(definition, "spec.versions"):
             schema = value_at(version, "schema.openAPIV3Schema") or {"type": "object"}
-            schema["x-kubernetes-preserve-unknown-fields"] = True
+            if isinstance(schema, dict):
+                schema["x-kubernetes-preserve-unknown-fields"] = True
             version["schema"] = {"openAPIV3Schema": schema}
         notes.append("preserveUnknownFields is moved into its schemas, as v1 requires")
 

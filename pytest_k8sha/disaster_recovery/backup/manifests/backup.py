@@ -16,7 +16,7 @@ from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
-from pytest_k8sha.clusters.kube.objects import controller, is_being_deleted, value_at
+from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import (
@@ -43,7 +43,18 @@ AT_ONCE = 8
 """The maximum number of concurrent requests."""
 
 _METADATA = {"namespace": str, "labels": dict, "annotations": dict, "ownerReferences": list}
-_WORDS = {str: "text", dict: "mapping", list: "list"}
+_BUILT_IN_FIELDS = {
+    "spec": dict,
+    "spec.volumeName": str,
+    "spec.storageClassName": str,
+    "spec.template.spec.priorityClassName": str,
+    "spec.template.spec.runtimeClassName": str,
+    "status": dict,
+    "status.readyReplicas": int,
+    "status.numberReady": int,
+}
+"""The fields that a restore reads before an API server has validated them."""
+_WORDS = {str: "text", dict: "mapping", list: "list", int: "number"}
 
 
 @dataclass(frozen=True, order=True)
@@ -402,7 +413,7 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
         f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()
     }
     if "." not in group_of(obj["apiVersion"]):  # a custom resource may have a spec of any shape
-        shapes |= {key: (obj.get(key), dict) for key in ("spec", "status")}
+        shapes |= {key: (value_at(obj, key), kind) for key, kind in _BUILT_IN_FIELDS.items()}
 
     for key, (value, kind) in shapes.items():
         if value is not None and not isinstance(value, kind):
@@ -411,6 +422,8 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
     try:
         normalize.skipped(obj)
         normalize.normal(obj)
+        if normalize.built_in(obj):
+            condition(obj, "Failed")
     except (AttributeError, KeyError, TypeError) as error:
         ref = Key.of(obj)
         return str(ref), f"is not a valid {ref.kind} ({type(error).__name__}: {error})"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
-from pytest_k8sha.disaster_recovery.backup.manifests import completeness
+from pytest_k8sha.disaster_recovery.backup.manifests import completeness, tokens
 from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
 
 if TYPE_CHECKING:
@@ -21,6 +21,11 @@ def verify(
     adapted = restored.adapted
     live, unlisted = backups.inventory(cluster)
     comparison = completeness.compare(backup.objects | adapted.objects, live, unlisted)
+    # The content of a token Secret is not compared, but its absence must not go unnoticed.
+    for key in {*restored.refused, *restored.unanswered} - live.keys():
+        if tokens.is_requested(adapted.objects[key]):
+            comparison.classes[key] = (completeness.Class.MISSING, "not found")
+
     comparison.doubt(restored.unanswered)
     for key, reason in adapted.skipped.items():
         comparison.classes[key] = (completeness.Class.SKIPPED, reason)

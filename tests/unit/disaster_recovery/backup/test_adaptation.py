@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
-from pytest_k8sha.disaster_recovery.backup.manifests import restore, selection
+from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.disaster_recovery.backup.manifests import backup, restore, selection
 from pytest_k8sha.disaster_recovery.backup.manifests.adaptation import adapt
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from tests.restore_objects import NAMESPACE, by_key, claim, manifest, storage_class, volume
@@ -108,6 +111,20 @@ def test_values_of_v1beta1_are_converted():
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     assert admission["webhooks"] == [{"sideEffects": "None"}]
     assert definition["spec"] == {"versions": [{"schema": {"openAPIV3Schema": schema}}]}
+
+
+@pytest.mark.parametrize(
+    "invalid",
+    [
+        claim("db", volumeName=["disk"]),
+        manifest("Job", "a", "batch/v1", status={"conditions": ["Failed"]}),
+    ],
+)
+def test_a_field_of_the_wrong_type_is_an_error_in_the_file(invalid, tmp_path):
+    (tmp_path / "object.json").write_text(json.dumps(invalid))
+
+    with pytest.raises(FileProblems):
+        backup.read(tmp_path)
 
 
 def test_a_namespace_brings_the_volumes_that_the_cluster_lacks():
