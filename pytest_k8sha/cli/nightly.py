@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from pytest_k8sha.cli import check_selection, console, options, recorded_run, run
 from pytest_k8sha.cli.pytest_process import quiet_pytest
@@ -55,8 +56,9 @@ COUNT = click.IntRange(min=1)
 @click.option(
     "--keep",
     type=COUNT,
+    default=30,
     metavar="N",
-    help="How many nights to keep; older ones are deleted. The store remembers it. A new store keeps 30.",
+    help="How many nights to keep. The store remembers it; the default is for a new store.",
 )
 @click.option(
     "--out",
@@ -135,7 +137,7 @@ def nightly(
     whatif: bool,
     check_registry: tuple[str, ...],
     records: str,
-    keep: int | None,
+    keep: int,
     out: Path,
     exceptions: Path | None,
     fail_on: str,
@@ -423,18 +425,21 @@ def _prepare(out: Path) -> None:
 
 def _commit(
     outcome: Outcome,
-    requested: int | None,
+    option: int,
     note: Callable[[str], None],
     *,
     delivered: bool,
     unnotified: Sequence[str],
 ) -> None:
-    """Updates the store, and prints each night that is deleted. ``requested`` is the value of ``--keep``."""
+    """Updates the store, and prints each night that is deleted. ``option`` is the value of ``--keep``."""
     from pytest_k8sha.reports.nightly.retention import nights_to_keep
 
     location = outcome.night.store.location
     remembered = outcome.night.baseline.keep
-    keep = nights_to_keep(outcome.night, requested)
+    source = click.get_current_context().get_parameter_source("keep")
+    keep = nights_to_keep(
+        outcome.night, option, is_default=source is not ParameterSource.COMMANDLINE
+    )
     if keep is None:
         note(f"{location} has no retention, so it keeps every night; set one with --keep N")
     elif remembered not in {None, keep}:

@@ -26,7 +26,8 @@ _REFERENCE = re.compile(r"\b(?:env:\w+|file:/[\w./-]+)|\$\(\w+\)|\$\{\w+}")
 _EMPTY_LOGIN = re.compile(r"(?<=://)(?:[\w.-]*:)?-@")
 """The login of a URL, after its password was replaced because it is a reference."""
 _TOKEN_FIELD = re.compile(
-    r"""(?im)((?:^|[{,])[ \t-]*["']?[\w-]*token["']?[ \t]*[:=]\s*["']?)[\w.~+/=-]{2,}(?![\w:(\[.-])"""
+    r"""(?im)((?:^|[{,])[ \t-]*["']?[\w-]*token["']?[ \t]*(?:=|:(?=[\s"']))\s*(?:[|>]-?\s+)?["']?)"""
+    r"""(?!(?:true|false|null)\b)[\w.~+/=-][\w.~+/=:-]*[\w=-](?=[ \t\r]*(?:["',}#]|$))"""
 )
 """In a file, unlike in a message, even a short value of such a key is a credential."""
 

@@ -9,23 +9,20 @@ from pytest_k8sha.reports.nightly.store import SupportsListing
 if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.night import Night
 
-DEFAULT_NIGHTS = 30
-"""The retention of a store that is created without ``--keep``."""
 
-
-def nights_to_keep(night: Night, requested: int | None) -> int | None:
-    """Returns the value of ``--keep``, or else the one that the store remembers. Raises `EnvironmentFailure`.
+def nights_to_keep(night: Night, option: int, *, is_default: bool) -> int | None:
+    """Returns the retention. The default of ``--keep`` applies only to a new store. Raises `EnvironmentFailure`.
 
     Returns None if the store has earlier nights and no retention: an earlier release wrote it, or its baseline was
     deleted. Nothing may be deleted then.
     """
-    if requested is not None:
-        return requested
+    if not is_default:
+        return option
     if night.baseline.keep is not None:
         return night.baseline.keep
     if _has_earlier_nights(night):
         return None
-    return DEFAULT_NIGHTS
+    return option
 
 
 def _has_earlier_nights(night: Night) -> bool:

@@ -1,5 +1,5 @@
 {{- /* Renders nothing. The built-in role `view` reads ConfigMaps and CronJobs, so neither may hold a credential. */}}
-{{- $reference := `env:\w+|file:/[\w./-]+|\$\(\w+\)|\$\{\w+\}|\[redacted\]` }}
+{{- $reference := `env:\w+|file:/[\w./-]+|\$\(\w+\)|\$\{\w+\}|\[redacted\]|\b(true|false|null)\b` }}
 {{- $name := `[\w-]*(token|password|passphrase|client-key-data|client.?secret|api.?key|secret.?(access.?)?key)` }}
 {{- $field := printf `(^|[{,])[ \t-]*["']?%s["']?[ \t]*[:=][ \t]*["']?[^\s"',}]{2}` $name }}
 {{- $variable := printf `name["']?: *["']?%s["']?,?\s*["']?value["']?:` $name }}

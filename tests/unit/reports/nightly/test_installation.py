@@ -25,13 +25,15 @@ FILES = {
 }
 CREDENTIALS = [
     ("dev.yaml", "users:\n- name: dev\n  user:\n    token: canary\n"),
+    ("dev.yaml", "user:\r\n  token: kubeconfig-u-1:canary\r\n"),
+    ("dev.yaml", "user:\n  token: >-\n    canary\n"),
     ("dev.json", '{"users": [{"user": {"client-key-data": "canary"}}]}'),
     ("dev.yaml", "exec:\n  env:\n  - name: AWS_SECRET_ACCESS_KEY\n    value: canary\n"),
     ("plan.yaml", "url: postgres://app:canary@db/orders\n"),
     ("client.txt", "-----BEGIN PRIVATE KEY-----\ncanary\n-----END PRIVATE KEY-----\n"),
     ("token", "canary\n"),
 ]
-REFERENCES = "prometheus_token: env:METRICS_TOKEN\ntokenFile: token\npassword: file:/config/db\n"
+REFERENCES = "prometheus_token: env:METRICS_TOKEN\ntokenFile: token\npassword: file:/config/db\nmountToken: false\n"
 HELM = ["helm", "template", "k8sha", CHART, "--kube-version=1.34.0"]
 needs_helm = pytest.mark.skipif(
     not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge"

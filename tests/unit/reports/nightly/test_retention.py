@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from pytest_k8sha.reports.nightly import retention
+from pytest_k8sha.cli.nightly import nightly
 from pytest_k8sha.reports.nightly.baseline import KEY
 from pytest_k8sha.reports.nightly.store import open_store
 from tests.unit.reports.nightly.test_nightly import NIGHTS
@@ -14,7 +14,8 @@ from tests.unit.reports.nightly.test_nightly import NIGHTS
 
 @pytest.fixture(autouse=True)
 def short_default(monkeypatch):
-    monkeypatch.setattr(retention, "DEFAULT_NIGHTS", 1)
+    (option,) = (option for option in nightly.params if option.name == "keep")
+    monkeypatch.setattr(option, "default", 1)
 
 
 @pytest.fixture(params=["folder", pytest.param("bucket", marks=pytest.mark.slow)])
