@@ -19,7 +19,9 @@ UNUSED_MUTANTS = {
 # In these three, a key has the ids of checks and a variation. Both are patterns.
 LESS_DATA = {}
 
-SAME_MEANING = {}
+SAME_MEANING = {
+("FLT-XDN-00[23]", "unrelated objects"): "a second external-dns publishes the same names, from any namespace",
+}
 
 EXPIRY = {
     (

@@ -48,4 +48,9 @@ def _copy(original, namespaces, prefix):
         container["resources"] = {}
         for port in container.get("ports", []):
             port.pop("hostPort", None)
+
+    # Each load balancer gets an address of its own.
+    if obj["kind"] == "Service" and obj["spec"].get("type") == "LoadBalancer":
+        hostname = f"{obj['metadata']['uid']}.invalid"
+        obj["status"] = {"loadBalancer": {"ingress": [{"hostname": hostname}]}}
     return obj
