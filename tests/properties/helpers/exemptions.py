@@ -20,7 +20,18 @@ UNUSED_MUTANTS = {
 LESS_DATA = {}
 
 SAME_MEANING = {
-("FLT-XDN-00[23]", "unrelated objects"): "a second external-dns publishes the same names, from any namespace",
+    (
+        "RST-MAN-003 RST-VEL-001",
+        "another order",
+    ): "they compare objects with a backup field by field, and only the objects are rewritten",
+    (
+        "RST-VEL-001",
+        "other units",
+    ): "it compares objects with a backup field by field, and only the objects are rewritten",
+    (
+        "FLT-XDN-00[23]",
+        "unrelated objects",
+    ): "a second external-dns publishes the same names, from any namespace",
 }
 
 EXPIRY = {

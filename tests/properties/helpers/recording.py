@@ -82,6 +82,8 @@ class Replay:
         if has_objects and not (self.variation.forbidden or self.variation.times_out):
             kind = client.discovery.by_plural(target.group, target.resource)
             body = self._varied(json.loads(body), kind, target, query or {})
+        if status == 201 and path.endswith("/selfsubjectreviews"):
+            body = _created_now(json.loads(body))
         return _response(status, content_type, body)
 
     def _varied(self, document, kind, target, query):
@@ -117,6 +119,12 @@ def _resource_of(target):
     if not (target and target.resource):
         return ""
     return f"{target.resource}.{target.group}".rstrip(".")
+
+
+def _created_now(review):
+    """Checks take the time of the API server from a review, so it must follow the clock of the replay."""
+    review["metadata"]["creationTimestamp"] = f"{clock.wall():%Y-%m-%dT%H:%M:%SZ}"
+    return json.dumps(review).encode()
 
 
 def _forbidden(resource):
