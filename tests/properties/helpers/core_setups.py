@@ -77,7 +77,9 @@ def _usage():
 
 SETUPS = [
     _workloads("workloads", "availability", "good"),
-    _workloads("entrance", "availability", "entrance"),
+    _workloads(
+        "entrance", "availability", "entrance", support=manifests.load([WORKLOADS / "good.yaml"])
+    ),
     _workloads("references", "references", "references"),
     _workloads("restarts", "restarts", "restarts", pods_keep_running=True),
     Setup("control-plane", mutants_of("availability", "none"), checks=CONTROL_PLANE_CHECKS),
