@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import quantity
 from pytest_k8sha.clusters.kube.objects import name_of
+from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.clusters.usage.model import Amount, Usage
-from pytest_k8sha.core import garbage_collection
+from pytest_k8sha.core import clock, garbage_collection
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 
 if TYPE_CHECKING:
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 GROUP = "metrics.k8s.io"
+_MAX_SAMPLE_AGE = 3600
+"""Seconds. metrics-server takes a sample at least every minute; the rest allows for clocks that differ."""
 _MALFORMED = (LookupError, TypeError, ValueError, OverflowError, UsageError)
 _USUAL_UNITS = {"n": 1e-9, "Ki": 1024.0}
 
@@ -63,10 +66,20 @@ def _list(client: Client, plural: str, namespace: str, add: Callable[[Object], N
         return f"the metrics API ({GROUP}) does not respond"
 
     items = answer.get("items") if isinstance(answer, dict) else None
+    failure = ""
     for item in items or ():
         with suppress(*_MALFORMED):  # the object then counts as not measured
-            add(item)
-    return ""
+            if _is_stale(item):
+                failure = f"the metrics API ({GROUP}) has only samples that are older than an hour"
+            else:
+                add(item)
+    return failure
+
+
+def _is_stale(item: Object) -> bool:
+    if "timestamp" not in item:
+        return False
+    return clock.epoch() - seconds_of(item["timestamp"]) > _MAX_SAMPLE_AGE
 
 
 def _why_not_served(client: Client) -> str:

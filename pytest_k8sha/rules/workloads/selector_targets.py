@@ -290,6 +290,9 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
         targets = targets_in(service["metadata"].get("namespace", ""))
         result = _judge_service(service, targets)
         failures = targets.dead_endpoints(service) if result.is_passed else []
+        if result.is_passed and not can_list_jobs(inventory):
+            reason = "it may also select the pods of Jobs or CronJobs, which the user may not list"
+            result = Finding.skipped(service, reason)
         yield from failures or [result]
 
     for budget in inventory.budgets:

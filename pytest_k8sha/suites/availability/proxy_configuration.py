@@ -13,6 +13,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.lint import skipped, text_files
 from pytest_k8sha.rules.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.rules.workloads.results import code_of
+from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     import re
@@ -103,7 +104,7 @@ def _mounted_config_maps(
 
     for workload in workloads:
         spec = workload["spec"]["template"]["spec"]
-        images = [container.get("image", "").rpartition("/")[2] for container in spec["containers"]]
+        images = [container.get("image", "").rpartition("/")[2] for container in long_running(spec)]
         if not any(program in image for image in images):
             continue
 

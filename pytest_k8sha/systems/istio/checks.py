@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.extension import (
     ApiError,
     Cause,
+    Judge,
     ObjectRef,
     check,
     is_being_deleted,
@@ -24,7 +25,9 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_o
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import Cluster, Finding, Object
+
+_ROUTE_KINDS = ["VirtualService", "Gateway", "ServiceEntry"]
 
 
 @check(
@@ -44,8 +47,8 @@ if TYPE_CHECKING:
 def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     """The check reports the errors of the linter's Istio rules in VirtualServices, Gateways and
     ServiceEntries. On a cluster, a missing Gateway, Service or subset is an error too. In a cluster
-    with remote secrets, Services and pods may be elsewhere, and do not count as missing. The same
-    applies if the check is not allowed to list Secrets.
+    with remote secrets, Services and pods may be elsewhere, and do not count as missing. If the
+    check may not list Secrets, it skips a route whose Services or pods are not in this cluster.
     """
     scope = scope_of(cluster)
     try:
@@ -53,9 +56,31 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     except ApiError as error:
         if error.status != 403:
             raise
-        scope.has_peers = True
+        _judge_routes_with_unknown_peers(cluster, judge, request)
+    else:
+        judge_kinds(scope, judge, request, _ROUTE_KINDS)
 
-    judge_kinds(scope, judge, request, ["VirtualService", "Gateway", "ServiceEntry"])
+
+def _judge_routes_with_unknown_peers(cluster: Cluster, judge: Judge, request: Any) -> None:
+    """Skips the routes that work only if another cluster has their Services or pods."""
+
+    def findings(*, has_peers: bool) -> list[Finding]:
+        scope = scope_of(cluster)
+        scope.has_peers = has_peers
+        result = Judge()
+        judge_kinds(scope, result, request, _ROUTE_KINDS)
+        return result.findings
+
+    errors = {each.object: each.seen for each in findings(has_peers=False) if each.is_failed}
+    for finding in findings(has_peers=True):
+        if finding.is_passed and finding.object in errors:
+            reason = (
+                f"in this cluster, {errors[finding.object]}; whether the mesh has other clusters "
+                "is unknown, because the user may not list Secrets"
+            )
+            judge.skipped(finding.object, reason)
+        else:
+            judge.add([finding])
 
 
 @check(

@@ -91,11 +91,7 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
 
     targets = _list_or_error(cluster, "BackupTarget")
     attempts = _list_or_error(cluster, "Backup")
-    if isinstance(attempts, K8shaError):
-        subject = "the result of the newest Backup of each volume"
-        judge.skipped(subject, f"cannot list the kind Backup: {attempts}")
-        attempts = []
-    newest = _newest_by_volume(attempts)
+    newest = {} if isinstance(attempts, K8shaError) else _newest_by_volume(attempts)
 
     backup_jobs = [job for job in saving_jobs if "backup" in job["spec"]["task"]]
     for volume in volumes:
@@ -109,6 +105,9 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
                 problems.extend(_overdue_backup(volume, own_jobs))
             if not problems:
                 problems.extend(_failed_backup(volume, newest.get(volume["metadata"]["name"])))
+            if coverage.is_passed and isinstance(attempts, K8shaError):
+                reason = f"the result of its newest Backup is unknown: {attempts}"
+                coverage = Finding.skipped(volume, reason)
         judge.add(problems or [coverage])
 
 

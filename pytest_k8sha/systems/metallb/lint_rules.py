@@ -30,6 +30,11 @@ def advertisements(scope: Scope) -> list[Object]:
 
 
 def _selects(advertisement: Object, pool: Object) -> bool:
+    # MetalLB reads only its own namespace. A manifest without one may be applied there.
+    namespaces = {value_at(obj, "metadata.namespace") for obj in (advertisement, pool)}
+    if len(namespaces) > 1 and all(namespaces):
+        return False
+
     names = value_at(advertisement, "spec.ipAddressPools") or ()
     selectors = value_at(advertisement, "spec.ipAddressPoolSelectors") or ()
     return (
@@ -72,7 +77,7 @@ def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
         message = (
             "no L2Advertisement or BGPAdvertisement selects it, so its addresses are not announced"
         )
-        remedy = "add it to ipAddressPools of an advertisement"
+        remedy = "add it to ipAddressPools of an advertisement in the same namespace"
         yield POOL.failed("not-advertised", at, message, remedy, "warning")
 
 
