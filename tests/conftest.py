@@ -106,6 +106,10 @@ def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KeptClus
 @pytest.fixture
 def leaps(monkeypatch: pytest.MonkeyPatch) -> None:
     """A pause ends at once, and the clock shows that its time has passed. For tests that start no threads."""
+    skip_pauses(monkeypatch)
+
+
+def skip_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     from pytest_k8sha.core import clock
 
     real, ahead = clock.time, 0.0

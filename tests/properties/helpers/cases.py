@@ -12,5 +12,5 @@ def _cases_of(setup):
 
 QUICK_SETUPS = [*core_setups.SETUPS, *setups.of_systems()]
 """Those from which the sample is drawn. They need nothing but the shared control plane."""
-SETUPS = [*QUICK_SETUPS]
+SETUPS = [*QUICK_SETUPS, core_setups.HEALTH]
 CASES = [case for setup in SETUPS for case in _cases_of(setup)]

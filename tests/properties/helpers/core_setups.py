@@ -12,7 +12,8 @@ from pytest_k8sha.systems import tenant_crd, velero
 from tests.integration.helpers import metrics
 from tests.integration.helpers.statuses import schemaless_crd
 from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS
-from tests.properties.helpers.setups import FIXTURES, Setup, mutants_of, named_mutants
+from tests.properties.helpers.equivalents import containers_of
+from tests.properties.helpers.setups import FIXTURES, Setup, combined, mutants_of, named_mutants
 
 WORKLOADS = FIXTURES / "workloads"
 TENANTS = FIXTURES / "tenants"
@@ -67,6 +68,20 @@ def _tenancy():
     )
 
 
+def _restarts():
+    setup = _workloads("restarts", "restarts", "restarts", pods_keep_running=True)
+
+    # This mutant is written for two nodes with two CPUs. The lab has three larger ones.
+    (original,) = named_mutants("restarts", "replica-fills-its-node")
+    resized = original.model_copy(deep=True)
+    (deployment,) = resized.overlay
+    deployment["spec"]["replicas"] = 3
+    containers_of(deployment)[0]["resources"]["requests"]["cpu"] = "5"
+
+    setup.mutants[setup.mutants.index(original)] = resized
+    return setup
+
+
 def _usage():
     crds = [
         metrics.definition("pods", "PodMetrics", "Namespaced"),
@@ -75,16 +90,23 @@ def _usage():
     return Setup("usage", mutants_of("usage"), support=[*crds, *yaml.safe_load_all(MEASURED)])
 
 
+HEALTH = Setup("health", [combined("unhealthy", mutants_of("health"))], [WORKLOADS / "good.yaml"])
+"""Its checks report only symptoms that have lasted for a while, so the mutants wait together."""
+
 SETUPS = [
     _workloads("workloads", "availability", "good"),
     _workloads(
         "entrance", "availability", "entrance", support=manifests.load([WORKLOADS / "good.yaml"])
     ),
     _workloads("references", "references", "references"),
-    _workloads("restarts", "restarts", "restarts", pods_keep_running=True),
+    _restarts(),
     Setup("control-plane", mutants_of("availability", "none"), checks=CONTROL_PLANE_CHECKS),
     Setup("dns", mutants_of("serving", "name-server"), [Path(__file__).with_name("dns.yaml")]),
-    Setup("new-nodes", named_mutants("recovery", "new-node-group-has-small-disks")),
+    Setup(
+        "new-nodes",
+        named_mutants("recovery", "new-node-group-has-small-disks"),
+        [WORKLOADS / "good.yaml"],
+    ),
     _workloads(
         "storage-plugin",
         "storage",
@@ -92,7 +114,6 @@ SETUPS = [
         support=manifests.load([PLUGIN_CRDS]),
         fixtures={"storage_systems": lambda: [POOLS]},
     ),
-    Setup("health", mutants_of("health"), [WORKLOADS / "good.yaml"]),
     _tenancy(),
     _usage(),
     Setup(

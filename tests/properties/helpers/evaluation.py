@@ -22,6 +22,7 @@ from pytest_k8sha.plugin.requirements import _require_capabilities
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.usage.history import UsageHistory
 from pytest_k8sha.rules.workloads import inventory
+from tests.conftest import skip_pauses
 from tests.properties.helpers.recording import Recording, Replay, Variation
 
 READER = "r-reader"
@@ -70,6 +71,8 @@ class RecordedCase:
 
         with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
             _install(replay, patch)
+            if not self.case.setup.environment:
+                skip_pauses(patch)
             outcomes = {check: self._run_check(check, replay, values, stack) for check in check_ids}
 
         if self.case.setup.reads_every_kind:

@@ -3,6 +3,9 @@
 from fnmatch import fnmatchcase
 
 UNCOVERED_CHECKS = {
+    "AVL-STA-009": "its evidence is the answer of an image registry during the run",
+    "AVL-VIP-001": "it asks hosts for a virtual address, and reads no object",
+    "TEN-OBJ-001": "its mutants are faulty Tenant controllers, which must run",
     "FLT-ALR-001": "it reads no object and no clock, only what Prometheus and Alertmanager report now",
     "FLT-MON-001": "it reads no object, and the metrics server computes the age by its own clock",
     "RST-MAN-004": "it restores a file into a new cluster, and writes cannot be replayed",
@@ -11,15 +14,34 @@ UNCOVERED_CHECKS = {
 """Read-only checks that no case runs."""
 
 UNUSED_MUTANTS = {
+    "restarts/image-deleted": "it needs an image registry",
     "losses/good": "each variation starts a copy; losses/all also has workloads that pass",
     "changes/good": "without a change, there is nothing to rehearse",
 }
 """Mutants that fail their checks only with something that the shared cluster lacks."""
 
 # In these three, a key has the ids of checks and a variation. Both are patterns.
-LESS_DATA = {}
+LESS_DATA = {
+    ("AVL-USE-003", "configmaps"): (
+        "the cluster is the subject of several figures; the pod range is skipped, and another one passes"
+    ),
+}
 
 SAME_MEANING = {
+    ("AVL-WRK-003", "a native sidecar"): (
+        "a sidecar stops after the main container, so the main container needs the preStop hook"
+    ),
+    ("AVL-CNI-003 AVL-ING-002 RST-COV-001 TEN-PLR-001", "a native sidecar"): (
+        "Typha, ingress-nginx, Velero and Polaris never run as sidecars; if not found, nothing passes"
+    ),
+    ("AVL-STA-004", "pod-level resources"): (
+        "a LimitRange of the type Container gives its defaults to a container without resources"
+    ),
+    ("AVL-STO-008 FLT-CON-005 FLT-SUB-00[12]", "unrelated objects"): (
+        "a cluster has one Longhorn, Consul or Submariner, so the copies belong to the same installation"
+    ),
+    ("FLT-IST-002", "unrelated objects"): "a Gateway of Istio selects pods in all namespaces",
+    ("TEN-KMJ-001", "unrelated objects"): "the copies really share the schema of a datastore",
     (
         "RST-MAN-003 RST-VEL-001",
         "another order",
@@ -35,6 +57,11 @@ SAME_MEANING = {
 }
 
 EXPIRY = {
+    ("FLT-FLX-001", "Kustomization.*"): "it checks settings; FLT-FLX-002 checks the status",
+    ("AVL-STO-007", "CephCluster.*"): "it checks where pods run; AVL-STO-001 checks the health",
+    ("AVL-USE-003", "*Metrics.timestamp"): "it counts addresses and objects, and uses no sample",
+    ("RST-VEL-008", "backups"): "it checks what a Schedule selects; RST-VEL-009 checks its Backups",
+    ("RST-WFL-001", "backups"): "it checks templates, and reads no run",
     (
         (
             "FLT-API-00[12] FLT-BAL-* FLT-DNS-* FLT-DRF-* FLT-IDN-* FLT-LBS-* FLT-MCS-* FLT-NET-* "

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import copy
 from contextlib import ExitStack
 from typing import NamedTuple
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
     condition,
     controller,
     is_being_deleted,
@@ -35,7 +37,7 @@ RECONCILED = [
     CLAIM,
 ]
 """The kinds that controllers change after a case is applied."""
-VALUES = {name: name for name in ("tenant", "neighbour", "shop", "velero")}
+VALUES = {name: name for name in ("tenant", "neighbour", "velero")} | {"shop": "shop-1"}
 VALUES |= {"webhook": "https://127.0.0.1:1/", "webhook-ca": "", "node": "node-0"}
 
 
@@ -128,12 +130,21 @@ class Lab:
         if key not in self.objects and resource.find(key.name, key.namespace):
             self._preexisting.add(key)
 
-        applied = resource.apply(obj)
+        applied = resource.apply(self._with_owner_uids(obj))
         self.objects[key] = obj
         if key.kind == CRD:
             self.cluster.await_kinds([applied])
         elif obj.get("status") and "status" in resource.kind.subresources:
             resource.patch(key.name, {"status": obj["status"]}, key.namespace, subresource="status")
+
+    def _with_owner_uids(self, obj):
+        """The template of a tenant names the owners of an object without their uids."""
+        completed = copy.deepcopy(obj)
+        for owner in completed["metadata"].get("ownerReferences", []):
+            if "uid" not in owner:
+                live = self.cluster.resource(owner["apiVersion"], owner["kind"]).get(owner["name"])
+                owner["uid"] = live["metadata"]["uid"]
+        return completed
 
     def _ensure_namespace(self, name):
         accounts = self.cluster.resource("v1", "ServiceAccount")
@@ -158,6 +169,18 @@ class Lab:
         with ApiError.suppress(404):
             resource.delete(key.name, key.namespace, grace=0)
             resource.patch(key.name, {"metadata": {"finalizers": None}}, key.namespace)
+
+        if key.kind == "PersistentVolumeClaim":
+            self._make_volume_available(key)
+
+    def _make_volume_available(self, claim):
+        """A volume keeps the uid of its deleted claim, and would not bind to that of the next case."""
+        volumes = self.cluster.resource("v1", "PersistentVolume")
+        for volume in volumes.list():
+            reference = volume["spec"].get("claimRef", {})
+            if (reference.get("namespace"), reference.get("name")) == claim[2:]:
+                with ApiError.suppress(404):
+                    volumes.patch(volume["metadata"]["name"], {"spec": {"claimRef": {"uid": None}}})
 
     def _list(self, kinds):
         return [obj for kind in kinds for obj in self.cluster.resource(*kind).list()]
@@ -199,7 +222,8 @@ def _is_reconciled(obj):
     status = obj.get("status", {})
     if obj["kind"] == "Pod" and controller(obj):
         is_unschedulable = condition(obj, "PodScheduled").get("status") == "False"
-        has_result = is_unschedulable or waiting_reason(obj) or status["phase"] != "Pending"
+        never_starts = waiting_reason(obj) or annotations_of(obj).get("k8sha.dev/ready") == "false"
+        has_result = is_unschedulable or never_starts or status["phase"] != "Pending"
         return has_result and not is_being_deleted(obj)
     if obj["apiVersion"] == "apps/v1":
         return "observedGeneration" in status

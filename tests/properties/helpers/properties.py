@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from typing import NamedTuple
 
 from pytest_k8sha.core.errors import SystemAbsent
@@ -43,7 +44,10 @@ def less_data_never_helps(recorded, check):
 def _cleared(before, after):
     """Yields the failing subjects that now pass, or that are missing without notice."""
     earlier = _verdicts(before)
-    later = _verdicts(after)
+
+    # An object can have several findings, such as for nodes and for zones. One that passed before is no new pass.
+    changed = [each for each in after.findings if each.is_failed or each not in before.findings]
+    later = _verdicts(replace(after, findings=changed))
     has_notice = _gaps(after) - _gaps(before)
 
     for subject, verdicts in earlier.items():

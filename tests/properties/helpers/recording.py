@@ -44,13 +44,16 @@ class Recording:
     def response(self, client, request):
         """Returns the status, the content type and the body."""
         identity = [client.guard.cluster, client.who, list(client._headers.items())]
+        if request[1] in {"/livez", "/readyz"}:  # these go to each API server
+            identity.append(client.server)
+
         key = json.dumps([identity, request[:-1]], sort_keys=True)  # without the timeout
         if key not in self.responses:
             response = eventually(
                 lambda: SEND(client, *request, stream=False),
                 accept=lambda response: response.status != 429,
                 what="the watch cache of a new CRD is ready",
-                timeout=60,
+                timeout=6000,  # pauses are skipped, so this is a few thousand requests
             )
             content_type = response.headers.get("Content-Type", "")
             self.responses[key] = (response.status, content_type, response.data)
@@ -76,6 +79,12 @@ class Replay:
                 raise TransportError("timeout", method=method, path=path, cause="read timed out")
             if resource == self.variation.forbidden:
                 return _forbidden(resource)
+
+        if target.name and self.variation.added:
+            kind = client.discovery.by_plural(target.group, target.resource)
+            for obj in self._added(kind, target.namespace) if kind else ():
+                if obj["metadata"]["name"] == target.name:
+                    return _response(200, JSON, json.dumps(obj).encode())
 
         status, content_type, body = self.recording.response(client, request)
         has_objects = resource and (method, status) == ("GET", 200) and JSON in content_type

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube import manifests
@@ -101,6 +102,19 @@ def _changes_only_objects(mutant):
     return not (has_own_cluster or mutant.faults or mutant.contexts or mutant.plan or mutant.spoil)
 
 
+def _crds_of(system):
+    """Returns the CRDs of a system, and those of other systems in the same API groups."""
+    groups = {crd["spec"]["group"] for crd in _own_crds(system)}
+    return [
+        crd for other in systems() for crd in _own_crds(other) if crd["spec"]["group"] in groups
+    ]
+
+
+@cache
+def _own_crds(system):
+    return manifests.load(system.fixtures.glob("crd.yaml"))
+
+
 def of_systems():
     """Yields the set-up of each system that has a ``good.yaml`` and read-only checks."""
     for system in systems():
@@ -111,5 +125,5 @@ def of_systems():
         own = mutants.read_only(mutants.of_system(system), bundled_checks()).values()
         usable = [m for m in own if m.base == "good" and _changes_only_objects(m)]
         if usable:
-            crds = manifests.load(system.fixtures.glob("crd.yaml"))
+            crds = _crds_of(system)
             yield Setup(system.package.rpartition(".")[2], usable, [good], crds)
