@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.kube.objects import is_terminated, name_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.rules.workloads.workload import long_running
 from pytest_k8sha.whatif.upgrade.plan import Upgrade, kubelet_minor
 from pytest_k8sha.whatif.upgrade.versions import minor_of
 
@@ -81,7 +82,7 @@ def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
 
         is_static = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
         possible = {_PROXY, *_CONTROL_PLANE} if is_static else {_PROXY}
-        for container in pod["spec"]["containers"]:
+        for container in long_running(pod["spec"]):
             image = _IMAGE.fullmatch(container.get("image", ""))
             name, tag = image.groups("") if image else ("", "")
             for component in possible & {name, container["name"]}:
