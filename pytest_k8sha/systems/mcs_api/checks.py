@@ -306,6 +306,11 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
                 judge.inconclusive(
                     subject, f"names {', '.join(unread)}, whose exports could not be read"
                 )
+            elif survey.unread:
+                reason = (
+                    f"does not name {', '.join(survey.unread)}, whose exports could not be read"
+                )
+                judge.inconclusive(subject, reason)
             else:
                 judge.passed(subject, f"names {', '.join(listed)}")
 

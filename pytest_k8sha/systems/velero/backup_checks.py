@@ -334,6 +334,7 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     schedules = cluster.resource(API, "Schedule").list(plan.namespace)
     completed = _local_backups(cluster, plan)
     omissions = omissions_of(judge, cluster, schedules, plan)
+    has_unknown_omissions = any(f.is_inconclusive and f.object for f in judge.findings)
     namespaces = cluster.resource("v1", "Namespace").list()
     excluded = {name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"}
 
@@ -365,6 +366,11 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
         )
         if not is_scheduled:
             continue
+
+        if has_unknown_omissions:
+            reason = "it is not known whether the schedules include all its objects and volumes"
+            ref = ObjectRef.for_namespace(namespace)
+            judge.inconclusive(f"namespace {namespace}: content", reason, about=ref)
 
         newest = _newest_backups(completed, active, namespace)
         _judge_retention(judge, plan, namespace, newest)

@@ -133,6 +133,8 @@ def _omitted_objects(
     def surely_takes(choice: Choice, resource: str) -> bool:
         if not choice.takes(resource, plan.labels):
             return False
+        if resource == CLAIMS and choice.volumes:  # its rules may skip the data of a claim
+            return False
         # The kinds of an unavailable API group are unknown, so an unrecognized resource name may refer to one of them.
         return bool(resource) or known_resources.issuperset(choice.excluded)
 
