@@ -17,12 +17,12 @@ _FURTHER_NAMES = re.compile(
 )
 _OBJECT_NAME = re.compile(r"existing|name$", re.IGNORECASE)
 """Matches values such as ``existingSecret`` and ``secretName``. A message must be able to name the missing object."""
-_ASSIGNMENT = re.compile(
-    r"""(?<![\w.-])([\w.-]+)(?=["']?[ \t]*[=:][ \t]*("[^"\n]+"|'[^'\n]+'|[^\s;&]{1,8192}))"""
-)
-"""Matches ``NAME=VALUE`` and ``NAME: VALUE`` in a command line, a connection string or a configuration file."""
-_OPTION = re.compile(r"(?<!\S)(--[\w.-]+) +([^\s-]\S*)")
-_URL_PASSWORD = re.compile(r"://[^\s/:@]*:(\S+)@")
+_ASSIGNED_NAME = re.compile(r"""(?<![\w.-])([\w.-]+)["']?[ \t]*[=:][ \t]*""")
+"""Matches ``NAME=`` and ``NAME:`` in a command line, a connection string or a configuration file."""
+_OPTION = re.compile(r"(?<!\S)(--[\w.-]+) +(?=[^\s-])")
+_VALUE = re.compile(r""""[^"\n]*"|'[^'\n]*'|[^\s;&"]+""")
+_URL_PASSWORD = re.compile(r"://[^\s/:@]*:([^\s\"]{1,256})@")
+"""The length is limited, because a value can be a megabyte of JSON without a space."""
 
 
 class Credential(NamedTuple):
@@ -95,9 +95,14 @@ def _printed_forms(value: object) -> list[str]:
 
 
 def _in_text(text: str) -> Iterator[Credential]:
-    for name, value in (*_ASSIGNMENT.findall(text), *_OPTION.findall(text)):
-        if _is_sensitive(name) and not _OBJECT_NAME.search(name):
-            yield Credential(value.strip("\"'"), is_credential(name))
+    for match in (*_ASSIGNED_NAME.finditer(text), *_OPTION.finditer(text)):
+        name = match[1]
+        if not _is_sensitive(name) or _OBJECT_NAME.search(name):
+            continue
+
+        value = _VALUE.match(text, match.end())
+        if value:
+            yield Credential(value[0].strip("\"'"), is_credential(name))
 
     for password in _URL_PASSWORD.findall(text):
         yield Credential(password, is_certain=True)

@@ -78,3 +78,12 @@ def test_a_credential_is_masked_in_the_output_of_a_test():
     run = Run(id="run", owner="ann", expires=0)
     ValueMask(run).learn_values({"env": [{"name": "API_TOKEN", "value": "hidden7"}]})
     assert OutputMask(run)("hidden7") == MASK
+
+
+@pytest.mark.timeout(30)
+def test_a_credential_is_found_in_a_long_line():
+    """A minified dashboard must not take quadratic time."""
+    dashboard = '{"url":"http://db:80/a"},' * 20_000 + '{"token":"hidden7"}'
+    mask = ValueMask()
+    mask.learn_values({"dashboard": dashboard})
+    assert mask("hidden7") == MASK
