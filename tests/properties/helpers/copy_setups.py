@@ -81,7 +81,7 @@ def _on_a_copy(name, mutant, files, support, fixtures, **options):
         "_copies": lambda: None,
         "_copy_binaries": lambda: None,  # the lab runs the same programs
     }
-    options |= {"shares_fixtures": True, "reads_every_kind": True}
+    options |= {"starts_copies": True, "shares_fixtures": True, "reads_every_kind": True}
     return Setup(name, [mutant], files, support, common | fixtures, **options)
 
 

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.clusters import capabilities
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.core import clock
@@ -71,7 +72,9 @@ class RecordedCase:
 
         with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
             _install(replay, patch)
-            if not self.case.setup.environment:
+            # Real servers need real pauses.
+            has_servers = self.case.setup.environment or self.case.setup.starts_copies
+            if not has_servers:
                 skip_pauses(patch)
             outcomes = {check: self._run_check(check, replay, values, stack) for check in check_ids}
 
@@ -110,6 +113,8 @@ def _install(replay, patch):
         return send(client, *request, stream=stream)
 
     patch.setattr(Client, "_send", send_or_replay)
+    if replay.variation.times_out:
+        patch.setattr(capabilities, "RETRY_TIMEOUT", 0)  # a retry would time out too
 
     moment = replay.recording.time + replay.variation.seconds_later
     patch.setattr(clock, "epoch", lambda: moment)

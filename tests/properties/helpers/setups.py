@@ -41,6 +41,7 @@ class Setup:
     ``load(case)`` prepares each case. Fixtures find that as ``lab.environment``."""
     shares_fixtures: bool = False
     """Whether the checks of a case run together, as in a real run. For fixtures that are expensive."""
+    starts_copies: bool = False
     reads_every_kind: bool = False
     """Whether the checks list all kinds. Only those of which the case has objects are then withheld."""
 
