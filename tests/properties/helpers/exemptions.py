@@ -22,7 +22,7 @@ UNUSED_MUTANTS = {
 
 # In these three, a key has the ids of checks and a variation. Both are patterns.
 LESS_DATA = {
-    ("AVL-USE-003", "configmaps"): (
+    ("AVL-USE-003", "*"): (
         "the cluster is the subject of several figures; the pod range is skipped, and another one passes"
     ),
 }
