@@ -146,8 +146,8 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     for kind, reason in inspection.unlisted.items():
         qualified = kind.removesuffix(".")
         if not by_qualified_kind[qualified]:
-            problem = f"the backup has none, and those of the cluster could not be read: {reason}"
-            judge.inconclusive(ObjectRef.for_name(f"kind {qualified}"), problem)
+            seen = f"the backup has none, and those of the cluster could not be read: {reason}"
+            judge.inconclusive(ObjectRef.for_name(f"kind {qualified}"), seen)
 
 
 @check(

@@ -409,7 +409,7 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
     for steps, message in manifests.secret_problems(obj):
         return f"{Key.of(obj)}: {'.'.join(steps)}", message
 
-    shapes = {
+    shapes: dict[str, tuple[Any, type]] = {
         f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()
     }
     if "." not in group_of(obj["apiVersion"]):  # a custom resource may have a spec of any shape
