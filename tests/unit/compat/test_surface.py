@@ -23,11 +23,6 @@ WIDER: dict[str | None, str] = {
 }
 """Patterns that take whatever an old one took, and more."""
 
-OTHER_DEFAULT = {
-    "k8sha nightly --keep": "a store remembers its retention, because the default of 30 deleted evidence",
-}
-"""Options whose default was corrected, and why."""
-
 
 def holds(broken: Iterable[str]) -> None:
     """Fails with every line."""
@@ -165,8 +160,6 @@ def test_commands_take_what_they_took(promised: Any) -> None:
         if new["type"] not in {old["type"], "text"}:
             yield f"{what} was a {old['type']}, and is a {new['type']}"
         for word in ("values", "repeatable", "default"):
-            if word == "default" and what in OTHER_DEFAULT:
-                continue
             if old.get(word) != new.get(word):
                 yield f"{what}: {word} was {old.get(word)}, and is {new.get(word)}"
         if new.get("required") and not old.get("required"):
