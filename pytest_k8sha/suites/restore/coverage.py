@@ -83,7 +83,7 @@ _SCHEDULE_BACKUPS = (
             object="cluster",
         ),
     ],
-    reads=[*WORKLOADS, "cronjobs.batch", "jobs.batch"],
+    reads=[*WORKLOADS, "cronjobs.batch", "jobs.batch", "replicationsources.volsync.backube"],
     on_copy="configuration",
     needs_cluster="all claims, volumes and backup schedules",
 )
