@@ -122,7 +122,7 @@ class Inventory(Contents):
     @_per_workload
     def gets_requests(self, workload: Workload) -> bool:
         """Whether a Service selects its pods or a container declares a port, except for metrics and health."""
-        ports = ports_of(workload.containers)
+        ports = ports_of(long_running(workload.pod))
         observed = self._observed_ports(workload)
         return bool(self.fronts_of(workload)) or any(
             port.get("containerPort") not in observed for port in ports
@@ -156,7 +156,7 @@ class Inventory(Contents):
                     served.add(_target_port(port))
 
         # A Service may refer to a port by name or by number, so both get the same classification.
-        for container in workload.containers:
+        for container in long_running(workload.pod):
             for port in container.get("ports") or []:
                 names = {port.get("containerPort"), port.get("name")} - {None}
                 if program_of(container) == "kube-rbac-proxy":  # the usual guard of a metrics port
@@ -258,12 +258,16 @@ class Inventory(Contents):
     def running_containers(self, workload: Workload) -> list[Object]:
         """The containers and native sidecars of the workload's newest pod, including those that admission injected;
         those of the template if it has no pod."""
+        return long_running(self.running_spec(workload))
+
+    def running_spec(self, workload: Workload) -> Object:
+        """The spec of the workload's newest pod; that of the template if it has no pod."""
         pods = self.pods_of(workload)
         if pods:
-            spec = newest(pods).get("spec") or {}
+            spec: Object = newest(pods).get("spec") or {}
             if spec.get("containers"):
-                return long_running(spec)
-        return long_running(workload.pod)
+                return spec
+        return workload.pod
 
     @_per_workload
     def serving(self, workload: Workload) -> list[Object]:
@@ -284,7 +288,7 @@ class Inventory(Contents):
         if reached:
             return reached
 
-        listening = [c for c in workload.containers if c.get("ports")]
+        listening = [c for c in long_running(workload.pod) if c.get("ports")]
         if listening and not target_ports:
             return listening
         return workload.default_containers

@@ -126,10 +126,10 @@ def _shows_port(workload: Workload, port: int) -> bool:
 def _is_worker(workload: Workload, server: Workload) -> bool:
     """Whether a workload has no port at all, and runs another command than the server."""
     containers = long_running(workload.pod)
-    if not containers or ports.declared(containers) or ports.probed(containers):
+    if not workload.containers or ports.declared(containers) or ports.probed(containers):
         return False
 
-    command = ports.command_line(containers[0])
+    command = ports.command_line(workload.default_containers[0])
     return bool(command) and command not in map(ports.command_line, server.containers)
 
 
@@ -224,7 +224,7 @@ def _wrong_protocol(
     # and a server of both protocols often declares one.
     if isinstance(target, int):
         siblings = [each for each in service["spec"]["ports"] if ports.target_of(each) == target]
-        is_probed = target in ports.probed(workload.containers)
+        is_probed = target in ports.probed(long_running(workload.pod))
         if "TCP" in protocols or len(siblings) > 1 or is_probed:
             return None
 

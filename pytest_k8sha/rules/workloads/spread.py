@@ -194,6 +194,13 @@ def _judge_terms(topology: Topology, workload: Workload, key: str, terms: list[T
     if gaps[0] and all(gaps):
         return _failure(topology, workload, key, gaps[0])
 
+    if topology.volumes(workload) is None:
+        reason = (
+            "listing PersistentVolumeClaims or PersistentVolumes is forbidden, and its volumes may keep "
+            f"all replicas in one {PLACES[key]}"
+        )
+        return Finding.inconclusive(subject, reason, about=workload)
+
     return Finding.passed(subject, binding[0].description, about=workload, field=CONSTRAINTS)
 
 

@@ -75,7 +75,8 @@ def is_database(workload: Workload) -> bool:
     """Whether the workload is a database, cache or message broker. A proxy in front of one is not, and neither is an
     application with a cache as its sidecar."""
     persistent = any(_claims(workload))
-    for container in workload.containers if persistent else workload.default_containers:
+    containers = [*workload.containers, *workload.sidecars]
+    for container in containers if persistent else workload.default_containers:
         program = program_of(container)
         if _PROXY.search(program) or _TOOL.search(program):
             continue
@@ -99,7 +100,7 @@ def is_database(workload: Workload) -> bool:
 
 def is_cache(workload: Workload, containers: Sequence[Object] = ()) -> bool:
     """Whether a database is one that often keeps its data only in memory, judged by all or the given containers."""
-    containers = containers or workload.containers
+    containers = containers or [*workload.containers, *workload.sidecars]
     ports = {
         port.get("containerPort")
         for container in containers

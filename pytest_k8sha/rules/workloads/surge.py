@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import quantity
+from pytest_k8sha.rules.workloads import pod_resources
 from pytest_k8sha.rules.workloads.model import HOST, Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import value_at
 from pytest_k8sha.rules.workloads.scheduler import volumes
@@ -105,7 +106,12 @@ def _claim_obstacles(inventory: Inventory, workload: Workload) -> Iterator[Obsta
             and volumes.may_attach_to_other_node(inventory, claim)
         ):
             reason = f"a pod on another node cannot mount claim {name} (ReadWriteOnce)"
-            yield Obstacle("volume", reason, remedy)
+            is_known = inventory.indexes.objects_by_name("", "PersistentVolume", "") is not None
+            if not is_known:
+                reason += (
+                    ", unless its volume is local or NFS; listing PersistentVolumes is forbidden"
+                )
+            yield Obstacle("volume", reason, remedy, certain=is_known)
 
 
 def _stays_on_one_node(inventory: Inventory, workload: Workload) -> bool:
@@ -117,12 +123,17 @@ def _stays_on_one_node(inventory: Inventory, workload: Workload) -> bool:
     return len(inventory.room(workload, HOST)) == 1
 
 
+def can_list_quotas(inventory: Inventory) -> bool:
+    """Whether `quotas` sees the ResourceQuotas."""
+    return inventory.indexes.objects_by_name("", "ResourceQuota", "") is not None
+
+
 def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obstacle]:
     """Yields the quotas without scopes that have no room for a surge pod and ``added`` more replicas."""
     if len(inventory.pods_of(workload)) != workload.replicas:
         return  # an update may be in progress, and the usage may already include its surge pod
 
-    containers = inventory.running_containers(workload)
+    spec = inventory.running_spec(workload)
     by_name = inventory.indexes.objects_by_name("", "ResourceQuota", workload.namespace) or {}
     for name, quota in by_name.items():
         if value_at(quota, "spec.scopes") or value_at(quota, "spec.scopeSelector"):
@@ -130,7 +141,7 @@ def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obs
 
         used = value_at(quota, "status.used") or {}
         for resource, hard in (value_at(quota, "status.hard") or {}).items():
-            per_pod = _quota_usage(containers, resource)
+            per_pod = _quota_usage(spec, resource)
             if not per_pod:
                 continue
 
@@ -141,11 +152,11 @@ def quotas(inventory: Inventory, workload: Workload, added: int) -> Iterator[Obs
                 yield Obstacle("quota", reason, f"raise {resource} in ResourceQuota {name}")
 
 
-def _quota_usage(containers: list[Object], resource: str) -> Fraction | int:
+def _quota_usage(spec: Object, resource: str) -> Fraction | int:
     """Returns how much of a quota's resource, such as ``limits.cpu``, one pod uses."""
     if resource in {"pods", "count/pods"}:
         return 1
 
-    path = f"requests.{resource}" if resource in {"cpu", "memory"} else resource
-    amounts = [value_at(container, f"resources.{path}") or 0 for container in containers]
-    return sum(quantity.parse(amount) for amount in amounts)
+    if resource.startswith("limits."):
+        return pod_resources.limits(spec).get(resource.removeprefix("limits."), 0)
+    return pod_resources.requests(spec).get(resource.removeprefix("requests."), 0)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
@@ -167,12 +166,14 @@ class _RoomForUpdates:
 
     def judge(self, workload: Workload, passed: Finding) -> Finding:
         """Returns ``passed``, or a weaker finding if the pod may not fit."""
-        with suppress(Inconclusive, RequestError):
+        try:
             has_resources = value_at(self._inventory.nodes[0], "status.allocatable")
             pod = self._next_pods.get(id(workload)) if has_resources else None
             if pod:
                 is_needed = not rollouts.unavailable(workload, workload.replicas)
                 return self._placement.extra_pod(pod, is_needed=is_needed) or passed
+        except (Inconclusive, RequestError) as error:
+            return Finding.skipped(workload, f"it is unknown whether a new pod fits: {error}")
 
         observation = f"{passed.seen} (free resources are unknown, and not evaluated)"
         return replace(passed, seen=observation)
@@ -302,6 +303,9 @@ def _judge_rolling_update(
 
     obstacle = surge.obstacle(inventory, topology.autoscalers, workload)
     if obstacle is None:
+        if result.is_passed and not surge.can_list_quotas(inventory):
+            reason = "an update needs an extra pod, and listing ResourceQuotas is forbidden"
+            return Finding.inconclusive(workload, reason)
         if result.is_passed or replicas > 1:
             return result
 

@@ -252,14 +252,19 @@ def judge_hosts(
     else:
         presented = _presented_certificates(cluster, tls_hosts)
 
+    managed, unread = _managed_certificates(cluster)
     sources = CertificateSources(
         presented,
         cache(lambda namespace, name: _secret_certificate(cluster, namespace, name)),
-        _managed_certificates(cluster),
+        managed,
     )
     moment = datetime.fromtimestamp(control_plane.server_time(cluster), UTC)
     for tls_host in tls_hosts:
-        yield judged(tls_host, sources, moment, timedelta(seconds=left))
+        finding = judged(tls_host, sources, moment, timedelta(seconds=left))
+        if finding.is_passed and unread:
+            reason = f"{finding.seen}, but its renewal may be failing: {unread}"
+            finding = Finding.skipped(tls_host, reason)
+        yield finding
 
 
 def _presented_certificates(
@@ -320,16 +325,22 @@ def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certific
     return Certificate.of(chain[0])  # the leaf certificate comes first
 
 
-def _managed_certificates(cluster: Cluster) -> dict[tuple[str, str], Object]:
-    """Returns the resources of all issuers by Secret. Omits an issuer that is missing or unreadable."""
+def _managed_certificates(cluster: Cluster) -> tuple[dict[tuple[str, str], Object], str]:
+    """Returns the resources of the installed issuers by Secret, and the reason if some could not be listed."""
     resources = {}
+    unread = ""
     for issuer in CERTIFICATE_ISSUERS:
-        with suppress(NotEvaluated, RequestError):
-            for resource in cluster.snapshot.list(issuer.api_version, issuer.kind):
-                resources[resource["metadata"]["namespace"], issuer.secret_name(resource)] = (
-                    resource
-                )
-    return resources
+        try:
+            listed = cluster.snapshot.list(issuer.api_version, issuer.kind)
+        except NotEvaluated:  # the issuer is not installed
+            continue
+        except RequestError as error:
+            unread = f"cannot list the kind {issuer.kind} of {issuer.name}: {error}"
+            continue
+
+        for resource in listed:
+            resources[resource["metadata"]["namespace"], issuer.secret_name(resource)] = resource
+    return resources, unread
 
 
 def _issuer_of(resource: Object) -> CertificateIssuer:

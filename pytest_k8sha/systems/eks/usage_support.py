@@ -58,7 +58,8 @@ def _assigns_single_addresses(pod: Object) -> bool:
     if not name_of(pod).startswith(AGENT) or owner_of(pod).get("name") != AGENT:
         return False
 
-    container = pod["spec"]["containers"][0]
+    containers = pod["spec"]["containers"]
+    container = next((c for c in containers if c.get("name") == AGENT), containers[0])
     if container.get("envFrom"):
         return False
 

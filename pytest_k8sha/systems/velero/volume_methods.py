@@ -130,7 +130,8 @@ class VolumeMethods:
             return Method(State.UNKNOWN, reason)
         if not any(_is_mounted(pod, claim) for pod in running):
             reason = "uses File System Backup, which skips a volume that no container mounts"
-            return Method(State.NO_DATA, reason, "mount the volume in a container of the pod")
+            remedy = "mount the volume in one of spec.containers; Velero ignores native sidecars"
+            return Method(State.NO_DATA, reason, remedy)
         if not any(pod["spec"].get("nodeName") in self.velero.agent_nodes for pod in running):
             reason = "uses File System Backup, but the node of the pod has no node agent"
             remedy = "give the DaemonSet node-agent the tolerations and node selector to run on that node"

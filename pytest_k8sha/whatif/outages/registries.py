@@ -97,9 +97,9 @@ class Registries:
         free = set()
         everything = running(self._inventory, ())
         for workload, pod in everything:
-            if not all(map(_pulls_always, pod["spec"]["containers"])):
+            if not all(map(_pulls_always, long_running(pod["spec"]))):
                 free.add(workload.namespace)
-            elif not all(map(_pulls_always, workload.containers)):
+            elif not all(map(_pulls_always, long_running(workload.pod))):
                 overridden.add(workload.namespace)
 
         if not overridden:

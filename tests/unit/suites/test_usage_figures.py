@@ -16,6 +16,7 @@ from pytest_k8sha.core.errors import ApiError, TransportError, UsageError
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.address_ranges import manifest_reader
 from pytest_k8sha.rules.judge import Judge
+from pytest_k8sha.rules.usage.figures import Gap
 from pytest_k8sha.rules.usage.history import UsageHistory
 from pytest_k8sha.suites.availability.usage import checks
 from pytest_k8sha.suites.availability.usage.scope import Scope
@@ -326,3 +327,39 @@ def test_a_claim_is_not_judged_by_the_peak_of_a_larger_one_that_it_replaced() ->
     series = {model.VOLUME: {"shop/data": (400,)}, model.VOLUME_SIZE: {"shop/data": (100,)}}
     judge = judged([obj("PersistentVolumeClaim", "data")], Usage(peaks=Peaks(series, 1, "")))
     assert judge.conclude()[0] == "not evaluated"
+
+
+def test_the_port_of_a_native_sidecar_gets_requests() -> None:
+    server = pod(resources=LIMITS["resources"])
+    proxy = {"name": "proxy", "restartPolicy": "Always", "ports": LIMITS["ports"]}
+    server["spec"]["initContainers"] = [proxy]
+    assert found([server], containers=samples((1, 0.1))) == {"container-cpu"}
+
+
+def test_the_slow_start_of_a_native_sidecar_is_reported() -> None:
+    started = pod()
+    probes = {"livenessProbe": MINUTE, "readinessProbe": HTTP}
+    started["spec"]["initContainers"] = [{"name": "cache", "restartPolicy": "Always", **probes}]
+
+    ready = "2026-01-01T00:00:54Z"
+    running = {"running": {"startedAt": "2026-01-01T00:00:00Z"}}
+    started["status"] |= {
+        "conditions": [{"type": "ContainersReady", "status": "True", "lastTransitionTime": ready}],
+        "containerStatuses": [{"name": "app", "state": running}],
+        "initContainerStatuses": [{"name": "cache", "state": running}],
+    }
+    assert found([started]) == {"start-time"}
+
+
+def test_no_quota_is_assumed_for_etcd_if_its_pods_are_forbidden() -> None:
+    def read(_group: str, kind: str, _namespace: str = "") -> list[Object]:
+        if kind == "Pod":
+            raise ApiError(403, method="GET", path="pods")
+        return []
+
+    usage = Usage(control_plane=ControlPlaneUsage(3.9 * GI, "", None))
+    scope = Scope(ObjectRef.for_name("prod", "Cluster"), usage, read, manifest_reader(read))
+    parts = [part for part in checks.FROM_STATUS if "etcd-size" in part.codes]
+
+    [observation] = checks.observe(scope, parts)
+    assert isinstance(observation, Gap)

@@ -22,7 +22,7 @@ from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.rules.workloads import inventory as inventories
 from pytest_k8sha.rules.workloads.purposes import purposes
 from pytest_k8sha.rules.workloads.state import is_cache, program_of
-from pytest_k8sha.rules.workloads.workload import ports_of
+from pytest_k8sha.rules.workloads.workload import long_running, ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -155,7 +155,7 @@ def _is_scratch(claim: Claim) -> bool:
     paths = []
     for pod in claim.pods[:1]:
         volume = claim.volume_name_in(pod)
-        for container in pod["spec"]["containers"]:
+        for container in long_running(pod["spec"]):
             mounts = container.get("volumeMounts") or []
             paths += [mount["mountPath"] for mount in mounts if mount["name"] == volume]
     return bool(paths) and all(_SCRATCH.search(path) for path in paths)

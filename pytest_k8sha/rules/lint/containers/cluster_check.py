@@ -67,7 +67,7 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Fin
     ConfigMaps and roles are not read, so the rules that need them are silent.
     """
     objects: dict[tuple[str, str], list[Object]] = {("", "Service"): list(inventory.services)}
-    with ApiError.suppress(403):  # they only add default limits
+    with ApiError.suppress(403):  # only the templates that need a default limit are skipped
         objects["", "LimitRange"] = list(inventory.limits)
     for workload in inventory.workloads:
         if workload.builtin and not workload.derived:
@@ -86,8 +86,27 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Fin
 
     pods = Scope(lambda group, kind: objects.get((group, kind), [])).pods
     require(pods, "Deployment, StatefulSet, DaemonSet or CronJob")
+
+    def list_or_raise(group: str, kind: str) -> list[Object]:
+        return inventory.limits if kind == "LimitRange" else objects.get((group, kind), [])
+
+    strict_scope = Scope(list_or_raise)
+    has_limit_ranges = ("", "LimitRange") in objects
     for pod in pods:
-        yield from _judge_template(inventory, pod)
+        for finding in _judge_template(inventory, pod):
+            if finding.is_passed and not has_limit_ranges and _reads_forbidden(pod, strict_scope):
+                reason = "its memory setting may exceed a default limit, and listing LimitRanges is forbidden"
+                yield Finding.skipped(pod.owner, reason)
+            else:
+                yield finding
+
+
+def _reads_forbidden(pod: Pod, scope: Scope) -> bool:
+    """Whether the rules for a template need a kind for which ``scope`` raises a 403 error."""
+    with ApiError.suppress(403):
+        list(mistakes_of(Pod(pod.location, scope)))
+        return False
+    return True
 
 
 def _judge_template(inventory: Inventory, pod: Pod) -> Iterator[Finding]:

@@ -70,11 +70,12 @@ class Scope:
     def by_name(self, group: str, kind: str, namespace: str = "") -> dict[str, Object]:
         """Returns the objects of a kind in a namespace. Leave the namespace out for a cluster-scoped kind."""
         if (group, kind) not in self._indexes:
-            index = self._indexes[group, kind] = {}
+            index: dict[str, dict[str, Object]] = {}
             for obj in self.objects(group, kind):
                 metadata = obj["metadata"]
                 in_namespace = index.setdefault(metadata.get("namespace", ""), {})
                 in_namespace[metadata["name"]] = obj
+            self._indexes[group, kind] = index
         return self._indexes[group, kind].get(namespace, {})
 
     @cached_property

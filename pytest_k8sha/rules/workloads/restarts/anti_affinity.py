@@ -16,6 +16,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.rules.workloads import remedies, unmanaged_pods
 from pytest_k8sha.rules.workloads.objects import is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.scheduler.pod_filters import OtherPods
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ class AntiAffinity:
     def __init__(self, inventory: Inventory) -> None:
         self._inventory = inventory
         self._other_pods = OtherPods(inventory)
+        self._lookup = Lookup(inventory.objects)
 
     def obstacles(
         self, pod: NextPod, nodes: NodeNames, priority: float = -math.inf
@@ -89,15 +91,19 @@ class AntiAffinity:
         )
 
     def _covers(self, term: Object, holder: Object, namespace: str) -> bool:
-        """Whether a term of the pod ``holder`` applies to the pods of a namespace."""
+        """Whether a term of the pod ``holder`` applies to the pods of a namespace.
+
+        Raises `Inconclusive` if that depends on the labels of a namespace that cannot be read.
+        """
         names = term.get("namespaces") or []
         selector = term.get("namespaceSelector")
         if selector is None:
             return namespace in (names or [holder["metadata"]["namespace"]])
+        if namespace in names or not selector:  # an empty selector matches all namespaces
+            return True
 
-        namespaces = self._inventory.indexes.objects_by_name("", "Namespace", "") or {}
-        labels = labels_of(namespaces.get(namespace, {}))
-        return namespace in names or selectors.selects(selector, labels)
+        labels = labels_of(self._lookup.find("Namespace", namespace) or {})
+        return selectors.selects(selector, labels)
 
     def _owners(self, pods: list[Object]) -> list[ObjectRef]:
         """Returns the workloads of the pods. A pod without one stands for itself."""

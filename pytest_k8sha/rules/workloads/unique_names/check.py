@@ -83,7 +83,9 @@ def check_unique_names(inventory: Inventory, namespaces: list[str], judge: Judge
     judge.add(failures)
     if not failures:
         require(inventory.workloads or inventory.services, "workload or Service")
-        judge.passed(ObjectRef.for_name("routes, ports and addresses"), "each is used once")
+        # The only findings so far are the kinds that could not be listed.
+        compared = "ports and addresses" if judge.findings else "routes, ports and addresses"
+        judge.passed(ObjectRef.for_name(compared), "each is used once")
 
 
 def _conflicts(inventory: Inventory, objects: Objects) -> Iterator[Conflict]:

@@ -231,7 +231,7 @@ class _Containers:
 
     def _gets_requests(self, pod: Object) -> bool:
         namespace = pod["metadata"]["namespace"]
-        if is_system(namespace) or ports_of(pod["spec"]["containers"]):
+        if is_system(namespace) or ports_of(long_running(pod["spec"])):
             return True
 
         for service in self._scope.read("", "Service", namespace):

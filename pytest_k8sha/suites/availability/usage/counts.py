@@ -123,6 +123,10 @@ def _assumed_quota(scope: Scope, used: float) -> int:
     """Returns the smallest usual quota that the size does not rule out; 0 if there is none."""
     has_pools = any(pool.kind != "Node" for pool in scope.pools)
     is_hosted = has_pools and not any(map(is_control_plane, scope.nodes))
+    if not is_hosted:
+        # The pods of etcd may set any quota. This raises if they are forbidden, so that none is assumed.
+        scope.read("", "Pod", "kube-system")
+
     for quota in (_HOSTED_ETCD_QUOTA if is_hosted else DEFAULT_ETCD_QUOTA, _LARGEST_ETCD_QUOTA):
         if used <= quota * 1.05:  # the last writes can exceed it
             return quota

@@ -15,6 +15,7 @@ from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.rules.usage.figures import Figure
 from pytest_k8sha.rules.workloads.injectors import proxy_names
 from pytest_k8sha.rules.workloads.node_roles import is_static
+from pytest_k8sha.rules.workloads.workload import long_running
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -80,9 +81,14 @@ def _figure(ref: ObjectRef, pod: Object) -> Figure | None:
 
 def _last_to_start(pod: Object) -> Object | None:
     """Returns the container for which the pod has most likely waited: the one that may take longest."""
+    # A native sidecar with a startup probe has started before the containers run, so the pod's readiness does not
+    # show how long it took.
+    sidecars = long_running({"initContainers": pod["spec"].get("initContainers")})
+    concurrent = [sidecar for sidecar in sidecars if not sidecar.get("startupProbe")]
+
     awaited: list[Object] = [
         container
-        for container in pod["spec"]["containers"]
+        for container in (*pod["spec"]["containers"], *concurrent)
         if container.get("startupProbe") or container.get("readinessProbe")
     ]
     own = [container for container in awaited if container["name"] not in proxy_names()] or awaited

@@ -4,8 +4,11 @@ import pytest
 
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import look
 from pytest_k8sha.rules.tenancy import usage
+from pytest_k8sha.rules.workloads import surge
 from pytest_k8sha.systems.karpenter.node_autoscalers import NodePool
 from tests.unit.disaster_recovery.multicluster.test_cluster_status import asked
+from tests.unit.rules.workloads.test_fixes import cluster as inventory_of
+from tests.unit.rules.workloads.test_fixes import quota, web
 
 ONE = {"resources": {"requests": {"cpu": "1"}}}
 TWO = {"resources": {"requests": {"cpu": "2000m"}}}
@@ -39,3 +42,10 @@ def test_in_the_status_of_a_cluster(spec, tmp_path):
     }
     with asked(tmp_path, answers) as cluster:
         assert look(cluster, 20).share == {"cpu": 0.5}
+
+
+@pytest.mark.parametrize(("hard", "is_full"), [("7", True), ("8", False)])
+def test_against_the_quota_for_a_surge_pod(spec, hard, is_full):
+    workload = web(spec)
+    inventory = inventory_of(workload, quota({"requests.cpu": hard}, {"requests.cpu": "6"}))
+    assert any(surge.quotas(inventory, workload, 0)) is is_full

@@ -351,3 +351,29 @@ def test_a_certificate_without_names() -> None:
     """That of a user is for no host."""
     pem = Authority.create("ca").issue("user").cert
     assert Certificate.of(x509.load_pem_x509_certificate(pem.encode())).names == ()
+
+
+@pytest.mark.parametrize(
+    ("error", "verdict"),
+    [
+        (NotEvaluated("the kind is not served"), Verdict.PASSED),
+        (ApiError(403, method="GET", path="certificates"), Verdict.NOT_EVALUATED),
+        (ApiError(504, method="GET", path="certificates"), Verdict.NOT_EVALUATED),
+    ],
+)
+def test_a_host_does_not_pass_if_its_renewal_is_unknown(error, verdict, monkeypatch):
+    def list_kind(_, kind):
+        if kind != "IngressClass":
+            raise error
+        return [{"metadata": {"name": "nginx"}, "spec": {"controller": "k8s.io/ingress-nginx"}}]
+
+    monkeypatch.setattr(
+        ingress_certificates.control_plane, "server_time", lambda _: NOW.timestamp()
+    )
+    monkeypatch.setattr(ingress_certificates, "_secret_certificate", lambda *_: GOOD)
+    web = ingress({"hosts": ["a.example"], "secretName": "web"})
+    web["spec"]["ingressClassName"] = "nginx"
+    cluster = SimpleNamespace(snapshot=SimpleNamespace(list=list_kind))
+
+    [finding] = ingress_certificates.judge_hosts(cluster, [web], 1.0)
+    assert finding.verdict is verdict
