@@ -193,6 +193,9 @@ rules:
   resources: [federatedconfigmaps, federateddeployments, federatedingresses, federatedjobs, federatednamespaces,
     federatedreplicasets, federatedservices]
   verbs: [get, list, watch]
+- apiGroups: [volsync.backube]
+  resources: [replicationsources]
+  verbs: [get, list, watch]
 - apiGroups: [vpcresources.k8s.aws]
   resources: [securitygrouppolicies]
   verbs: [get, list, watch]
