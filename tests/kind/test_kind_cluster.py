@@ -103,3 +103,21 @@ def test_it_is_alive(kind_cluster: Cluster, engine: Engine) -> None:
     assert isinstance(kind_cluster.provider, KindProvider)
     assert kind_cluster.provider.alive(kind_cluster.state)
     assert kind_cluster.state.details["cluster"] in engine.clusters()
+
+
+def test_kubeadm_has_the_longer_timeout(kind_cluster: Cluster) -> None:
+    """kubeadm itself prints the configuration as it has understood it."""
+    details = kind_cluster.state.details
+    engine = Engine(details["engine"])
+    command = ("kubeadm", "config", "migrate", "--old-config=/kind/kubeadm.conf")
+
+    understood = engine.execute(details["nodes"][0], *command).stdout
+
+    assert "kubernetesAPICall: 4m0s" in understood
+
+
+def test_the_api_server_of_a_node_is_asked_directly(kind_cluster: Cluster) -> None:
+    """`heal` waits for each. A load balancer would answer as soon as one of them is ready."""
+    faults = kind_cluster.provider.faults(kind_cluster.state)
+
+    assert faults._is_ready(kind_cluster.state.details["nodes"][0])

@@ -15,18 +15,12 @@ from pydantic import (
     model_validator,
 )
 
+from pytest_k8sha.systems.kind import kubeadm_timeout
+
 PROBE_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 """The agnhost of Kubernetes 1.36 (kubernetes/test/utils/image/manifest.go)."""
 
 ZONE = "topology.kubernetes.io/zone"
-
-_KUBEADM_TIMEOUTS = {
-    "apiVersion": "kubeadm.k8s.io/v1beta4",
-    "kind": "InitConfiguration",
-    "timeouts": {"kubernetesAPICall": "4m0s"},
-}
-"""kubeadm gives an API server one minute for its first write, which is not enough when a machine starts several
-clusters at once."""
 
 _CONTROLLERS = {
     "kind": "ClusterConfiguration",
@@ -131,7 +125,7 @@ class KindOptions(BaseModel):
                 node["labels"] = {ZONE: f"zone-{chr(ord('a') + index % self.zones)}"}
             nodes.append(node)
 
-        nodes[0]["kubeadmConfigPatches"] = [json.dumps(_KUBEADM_TIMEOUTS)]
+        nodes[0] |= kubeadm_timeout.node_patches(self.kubernetes or self.image)
         # A single node's taint is removed by kind, which wants to find it.
         if not self.tainted and self.nodes > 1:
             patch = {"kind": "InitConfiguration", "nodeRegistration": {"taints": []}}

@@ -139,3 +139,24 @@ def test_full_names_are_stable(path: list[str], tag: str) -> None:
     host, _, rest = name.partition("/")
     assert "." in host or ":" in host or host == "localhost"
     assert ":" in rest
+
+
+@pytest.mark.parametrize(
+    ("options", "is_converted"),
+    [
+        ({"kubernetes": "1.31"}, True),
+        ({"kubernetes": "v1.35.1"}, True),
+        ({"image": "kindest/node:v1.34.3@sha256:abc"}, True),
+        ({"image": "localhost:5000/kindest/node:v1.34.3"}, True),
+        ({"kubernetes": "1.30"}, False),
+        ({"image": "our/node:v1.40.0"}, False),
+        ({}, False),
+    ],
+)
+def test_kubeadm_gets_v1beta4_only_where_it_is_known_to_read_it(
+    options: dict[str, str], is_converted: bool
+) -> None:
+    """Only v1beta4 has the longer timeout, but an older kubeadm would not start with it."""
+    configuration = json.loads(KindOptions.model_validate(options).configuration())
+
+    assert ("kubeadmConfigPatchesJSON6902" in configuration["nodes"][0]) is is_converted
