@@ -27,7 +27,7 @@ _EMPTY_LOGIN = re.compile(r"(?<=://)(?:[\w.-]*:)?-@")
 """The login of a URL, after its password was replaced because it is a reference."""
 _TOKEN_FIELD = re.compile(
     r"""(?im)((?:^|[{,])[ \t-]*["']?[\w-]*token["']?[ \t]*(?:=|:(?=[\s"']))\s*(?:[|>]-?\s+)?["']?)"""
-    r"""(?!(?:true|false|null)\b)[\w.~+/=-][\w.~+/=:-]*[\w=-](?=[ \t\r]*(?:["',}#]|$))"""
+    r"""(?!(?:true|false|null)\b)[\w.~+/=-][\w.~+/=:-]*[\w=-](?=[ \t]*(?:["',}#]|$))"""
 )
 """In a file, unlike in a message, even a short value of such a key is a credential."""
 
@@ -78,6 +78,7 @@ def mask_prose(text: str, question: str = "") -> str:
 
 def first_line_in(text: str) -> int | None:
     """Returns the number of the first line of a file or an argument that has a credential; None if none has."""
+    text = "\n".join(text.splitlines())
     literal = _EMPTY_LOGIN.sub("", _REFERENCE.sub("-", text))
     masked = _TOKEN_FIELD.sub(rf"\1{MASK}", _mask_formats(literal))
 

@@ -1,7 +1,7 @@
 {{- /* Renders nothing. The built-in role `view` reads ConfigMaps and CronJobs, so neither may hold a credential. */}}
 {{- $reference := `env:\w+|file:/[\w./-]+|\$\(\w+\)|\$\{\w+\}|\[redacted\]|\b(true|false|null)\b` }}
 {{- $name := `[\w-]*(token|password|passphrase|client-key-data|client.?secret|api.?key|secret.?(access.?)?key)` }}
-{{- $field := printf `(^|[{,])[ \t-]*["']?%s["']?[ \t]*[:=][ \t]*["']?[^\s"',}]{2}` $name }}
+{{- $field := printf `(^|[{,\r])[ \t-]*["']?%s["']?[ \t]*[:=][ \t]*["']?[^\s"',}]{2}` $name }}
 {{- $variable := printf `name["']?: *["']?%s["']?,?\s*["']?value["']?:` $name }}
 {{- $format := `PRIVATE KEY-----|\beyJ[\w-]{4,}\.[\w-]{4}|://[^\s/@:]+:[^\s/@]{2,}@|hooks\.slack\.com/services/` }}
 {{- $credential := printf `(?im)%s|%s|%s` $field $variable $format }}

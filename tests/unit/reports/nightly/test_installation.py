@@ -25,7 +25,7 @@ FILES = {
 }
 CREDENTIALS = [
     ("dev.yaml", "users:\n- name: dev\n  user:\n    token: canary\n"),
-    ("dev.yaml", "user:\r\n  token: kubeconfig-u-1:canary\r\n"),
+    ("dev.yaml", "user:\r  token: kubeconfig-u-1:canary\r\n"),
     ("dev.yaml", "user:\n  token: >-\n    canary\n"),
     ("dev.json", '{"users": [{"user": {"client-key-data": "canary"}}]}'),
     ("dev.yaml", "exec:\n  env:\n  - name: AWS_SECRET_ACCESS_KEY\n    value: canary\n"),
