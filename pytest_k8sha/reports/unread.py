@@ -49,7 +49,9 @@ class Unread:
             if not self._was_read(name, finding):
                 continue
             if name == OTHER_SOURCE:
-                lost += [f"{f.subject} (inconclusive)" for f in self._sources if not f.accepted]
+                subjects = [f.subject for f in self._sources if not f.accepted]
+                # A resource that could not be listed has its own entry, if it concerns the finding.
+                lost += [f"{text} (inconclusive)" for text in subjects if text not in self._reasons]
             else:
                 lost.append(f"{name.removeprefix(NAMESPACED)} ({self._reasons[name]})")
         return list(dict.fromkeys(lost))
