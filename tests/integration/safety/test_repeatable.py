@@ -106,7 +106,7 @@ def test_nights_with_overlapping_bindings_announce_only_more_access(lab, tmp_pat
     assert night(lab, tmp_path)[0] == 1
 
 
-@pytest.mark.parametrize("commit", ["04b5516", "baba65ff"])
+@pytest.mark.parametrize("commit", ["04b5516", "baba65ff", "bfd37659", "89964010"])
 def test_what_earlier_releases_stored_for_overlapping_bindings_still_applies(lab, tmp_path, commit):
     """The baseline has every finding, and the exceptions accept every finding."""
     from pytest_k8sha.reports import exceptions

@@ -27,16 +27,18 @@ cp "$(find night -name '*.jsonl')" run/record.jsonl
 k8sha verify run/record.jsonl --json > answers/verify.json
 k8sha report run/record.jsonl --out report --json > answers/report.json
 k8sha history store --json > answers/history.json
-k8sha snapshot snapshot.json.gz --cluster prod=context:lab
+k8sha snapshot snapshot.jsonl --cluster prod=context:lab
 k8sha backup manifests lab --out backup --json > answers/backup.json
 
 openssl genpkey -algorithm ed25519 -out private.pem
 openssl pkey -in private.pem -pubout -out public.pem
 k8sha evidence pack run --key private.pem --no-pdf --out evidence.tar.gz
 
-k8sha accept --all --record run --until 2099-01-01 --reason known --owner ops
+read -ra findings <<< "$(k8sha accept --record run --json |
+  python -c 'import json, sys; print(*(finding["id"] for finding in json.load(sys.stdin)))')"
+k8sha accept "${findings[@]}" --record run --until 2099-01-01 --reason known --owner ops
 gzip -n < exceptions.yaml > "$stored/overlap/exceptions-$commit.yaml.gz"
 gzip -n < store/baseline.json > "$stored/overlap/baseline-$commit.json.gz"
 
 mkdir -p "$stored/releases"
-tar -czf "$stored/releases/$commit.tar.gz" answers backup evidence.tar.gz public.pem run/record.jsonl snapshot.json.gz store
+tar -czf "$stored/releases/$commit.tar.gz" answers backup evidence.tar.gz public.pem run/record.jsonl snapshot.jsonl store
