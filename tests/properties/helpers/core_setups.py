@@ -7,6 +7,7 @@ from pathlib import Path
 import yaml
 
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.rules.mutants import Change
 from pytest_k8sha.rules.tenancy.models.registry import Models
 from pytest_k8sha.systems import tenant_crd, velero
 from tests.integration.helpers import metrics
@@ -77,6 +78,7 @@ def _restarts():
     (deployment,) = resized.overlay
     deployment["spec"]["replicas"] = 3
     containers_of(deployment)[0]["resources"]["requests"]["cpu"] = "5"
+    resized.patch.append(Change(kind="ResourceQuota", delete=True))
 
     setup.mutants[setup.mutants.index(original)] = resized
     return setup

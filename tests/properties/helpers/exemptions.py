@@ -41,6 +41,7 @@ SAME_MEANING = {
         "a cluster has one Longhorn, Consul or Submariner, so the copies belong to the same installation"
     ),
     ("FLT-IST-002", "unrelated objects"): "a Gateway of Istio selects pods in all namespaces",
+    ("AVL-STA-008", "unrelated objects"): "a copy of the CSI driver can mount the same volumes",
     ("TEN-KMJ-001", "unrelated objects"): "the copies really share the schema of a datastore",
     (
         "RST-MAN-003 RST-VEL-001",

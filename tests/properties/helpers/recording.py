@@ -6,6 +6,7 @@ Each request reaches the server once, so all evaluations of a case see the same 
 from __future__ import annotations
 
 import json
+import threading
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from email.utils import formatdate
@@ -16,10 +17,9 @@ from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.safety.guard import Target
-from pytest_k8sha.core.wait import eventually
 
 SEND = Client._send
-JSON = "application/json"
+JSON = {"Content-Type": "application/json"}
 
 
 @dataclass(frozen=True)
@@ -42,22 +42,29 @@ class Recording:
         self.responses = {}
 
     def response(self, client, request):
-        """Returns the status, the content type and the body."""
+        """Returns the status, the headers and the body."""
         identity = [client.guard.cluster, client.who, list(client._headers.items())]
         if request[1] in {"/livez", "/readyz"}:  # these go to each API server
             identity.append(client.server)
 
         key = json.dumps([identity, request[:-1]], sort_keys=True)  # without the timeout
         if key not in self.responses:
-            response = eventually(
-                lambda: SEND(client, *request, stream=False),
-                accept=lambda response: response.status != 429,
-                what="the watch cache of a new CRD is ready",
-                timeout=6000,  # pauses are skipped, so this is a few thousand requests
-            )
-            content_type = response.headers.get("Content-Type", "")
-            self.responses[key] = (response.status, content_type, response.data)
+            self.responses[key] = _fetch(client, request)
         return self.responses[key]
+
+
+def _fetch(client, request):
+    # The API server responds with 429 until the watch cache of a new CRD is ready.
+    for _ in range(600):
+        response = SEND(client, *request, stream=False)
+        if response.status != 429:
+            break
+        threading.Event().wait(0.1)  # an evaluation skips the pauses of `clock`
+
+    # The others describe how the body was sent, and when.
+    kept = ("Content-Type", "X-Kubernetes-")
+    headers = {name: text for name, text in response.headers.items() if name.startswith(kept)}
+    return response.status, headers, response.data
 
 
 class Replay:
@@ -86,14 +93,15 @@ class Replay:
                 if obj["metadata"]["name"] == target.name:
                     return _response(200, JSON, json.dumps(obj).encode())
 
-        status, content_type, body = self.recording.response(client, request)
-        has_objects = resource and (method, status) == ("GET", 200) and JSON in content_type
+        status, headers, body = self.recording.response(client, request)
+        is_json = "json" in headers.get("Content-Type", "")
+        has_objects = resource and (method, status) == ("GET", 200) and is_json
         if has_objects and not (self.variation.forbidden or self.variation.times_out):
             kind = client.discovery.by_plural(target.group, target.resource)
             body = self._varied(json.loads(body), kind, target, query or {})
         if status == 201 and path.endswith("/selfsubjectreviews"):
             body = _created_now(json.loads(body))
-        return _response(status, content_type, body)
+        return _response(status, headers, body)
 
     def _varied(self, document, kind, target, query):
         if document.get("kind") == f"{kind.kind}List":
@@ -141,6 +149,6 @@ def _forbidden(resource):
     return _response(403, JSON, json.dumps(status).encode())
 
 
-def _response(status, content_type, body):
-    headers = {"Content-Type": content_type, "Date": formatdate(clock.epoch(), usegmt=True)}
-    return urllib3.HTTPResponse(body, headers, status)
+def _response(status, headers, body):
+    date = formatdate(clock.epoch(), usegmt=True)
+    return urllib3.HTTPResponse(body, {**headers, "Date": date}, status)
