@@ -22,6 +22,7 @@ QUICK_SETUPS = [*core_setups.SETUPS, *setups.of_systems()]
 """Those from which the sample is drawn. They need nothing but the shared control plane."""
 SETUPS = [
     *QUICK_SETUPS,
+    core_setups.TENANCY,
     core_setups.HEALTH,
     *fleet_setups.SETUPS,
     *monitoring_setups.SETUPS,

@@ -14,11 +14,26 @@ from tests.integration.helpers import metrics
 from tests.integration.helpers.statuses import schemaless_crd
 from tests.integration.helpers.storage_plugin import PLUGIN_CRDS, POOLS
 from tests.properties.helpers.equivalents import containers_of
-from tests.properties.helpers.setups import FIXTURES, Setup, combined, mutants_of, named_mutants
+from tests.properties.helpers.setups import (
+    FIXTURES,
+    READ_ONLY,
+    Setup,
+    combined,
+    mutants_of,
+    named_mutants,
+)
 
 WORKLOADS = FIXTURES / "workloads"
 TENANTS = FIXTURES / "tenants"
 VELERO_KINDS = ("Schedule", "Backup", "BackupStorageLocation", "VolumeSnapshotLocation")
+ACCESS_REVIEWS = {
+    "TEN-ACC-001",
+    "TEN-ACC-002",
+    "TEN-ACC-008",
+    "TEN-ACC-009",
+    "TEN-ESC-003",
+    "TEN-VIS-001",
+}
 CONTROL_PLANE_CHECKS = ["AVL-CRT-001", "AVL-ETC-001", "AVL-ETC-002", "AVL-ETC-003", "AVL-LDR-001"]
 """Their mutants break the control plane, so they run only on the healthy one."""
 
@@ -51,6 +66,18 @@ def _workloads(name, suite, base, **options):
     return Setup(name, mutants_of(suite, base), [WORKLOADS / f"{base}.yaml"], **options)
 
 
+def _tenancy_mutants():
+    """Each check of access reviews keeps one mutant. It sends thousands, and no variation changes their answers."""
+    selected = []
+    covered = set()
+    for mutant in mutants_of("tenancy"):
+        checks = READ_ONLY.keys() & (set(mutant.checks) - covered)
+        covered |= checks & ACCESS_REVIEWS
+        if checks:
+            selected.append(mutant.model_copy(update={"checks": sorted(checks)}))
+    return selected
+
+
 def _tenancy():
     """A tenant that the mutants change, and a good neighbour."""
     files = [*sorted(TENANTS.glob("good/*.yaml")), *sorted(TENANTS.glob("fairness/*.yaml"))]
@@ -65,7 +92,7 @@ def _tenancy():
         return [models.describe(cluster, order) for order in orders]
 
     return Setup(
-        "tenancy", mutants_of("tenancy"), files, [*policies, *neighbour], {"tenants": tenants}
+        "tenancy", _tenancy_mutants(), files, [*policies, *neighbour], {"tenants": tenants}
     )
 
 
@@ -92,6 +119,7 @@ def _usage():
     return Setup("usage", mutants_of("usage"), support=[*crds, *yaml.safe_load_all(MEASURED)])
 
 
+TENANCY = _tenancy()
 HEALTH = Setup("health", [combined("unhealthy", mutants_of("health"))], [WORKLOADS / "good.yaml"])
 """Its checks report only symptoms that have lasted for a while, so the mutants wait together."""
 
@@ -116,7 +144,6 @@ SETUPS = [
         support=manifests.load([PLUGIN_CRDS]),
         fixtures={"storage_systems": lambda: [POOLS]},
     ),
-    _tenancy(),
     _usage(),
     Setup(
         "tenant_crd",

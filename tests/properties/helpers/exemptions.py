@@ -62,6 +62,7 @@ EXPIRY = {
     ("AVL-STO-007", "CephCluster.*"): "it checks where pods run; AVL-STO-001 checks the health",
     ("AVL-USE-003", "*Metrics.timestamp"): "it counts addresses and objects, and uses no sample",
     ("RST-VEL-008", "backups"): "it checks what a Schedule selects; RST-VEL-009 checks its Backups",
+    ("TEN-VIS-001", "Lease.renewTime"): "it checks who can list Leases, and not their content",
     ("RST-WFL-001", "backups"): "it checks templates, and reads no run",
     (
         (
