@@ -9,7 +9,7 @@ from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.reports import connections, copies, legacy_findings
 from pytest_k8sha.reports.findings import Offender, stable
-from pytest_k8sha.reports.threshold import is_open
+from pytest_k8sha.reports.open_results import is_open
 from pytest_k8sha.reports.unread import Unread
 
 if TYPE_CHECKING:
