@@ -34,6 +34,7 @@ SEAMS = {
         "clusters/kube/connection.py",
         "clusters/kube/tls.py",
         "clusters/providers/local/download.py",
+        "core/http_proxy.py",  # for servers other than Kubernetes
     },
     "requests": set(),
 }

@@ -62,7 +62,7 @@ def test_each_test_has_one_lane() -> None:
             allowed = [["proof"]]
         elif not re.search(r"mark\.proof|mutants\.proofs", path.read_text()):
             allowed.append(["not proof"])
-        if file.startswith("tests/unit/"):
+        if file.startswith(("tests/unit/", "tests/properties/")):
             allowed = [["not slow", "slow"]]
         assert "data" in path.parts or markers in allowed, file
     assert [path for lane in known for path in lane.paths if not any(ROOT.glob(f"{path}*"))] == []

@@ -87,7 +87,7 @@ def test_the_api_reference_lists_what_examples_import() -> None:
 
 def test_a_release_records_its_api_reference() -> None:
     """Each name of the reference imports, and the listing that later releases are tested against has only those."""
-    listing = record.names(ROOT, surface)
+    listing = record.reference_names(ROOT, surface)
     assert "wait" in listing["pytest_k8sha:Cluster"]["methods"]
     assert "pytest_k8sha.extension:System" in listing
     assert "pytest_k8sha.cli.app:App" not in listing
