@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
-from pytest_k8sha.reports.model import Result
+from pytest_k8sha.reports import legacy_findings
+
+if TYPE_CHECKING:
+    from pytest_k8sha.reports.model import Result
 
 
 def is_open(result: Result) -> bool:

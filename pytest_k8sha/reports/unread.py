@@ -7,20 +7,32 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cache, lru_cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters.kube.failed_lists import ERROR, NAMESPACED
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import plural_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.reports.findings import Offender
     from pytest_k8sha.reports.model import Finding, Result
 
 OTHER_SOURCE = "other source"
 """Stands for an inconclusive subject that is no object of the API, such as a persona or a metrics server."""
 _USAGE_GROUP = "metrics.k8s.io"
 _USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
+
+
+class _EarlierFinding(Protocol):
+    """The part of `pytest_k8sha.reports.findings.Offender` that is needed here. That module imports this one."""
+
+    @property
+    def object(self) -> ObjectRef | None: ...
+
+    @property
+    def related(self) -> tuple[ObjectRef, ...]: ...
+
+    @property
+    def unread(self) -> tuple[str, ...] | None: ...
 
 
 class Unread:
@@ -42,7 +54,7 @@ class Unread:
         resources = _relevant(self._check, groups, self._resources)
         return (*resources, OTHER_SOURCE) if self._sources else resources
 
-    def lost_since(self, finding: Offender) -> list[str]:
+    def lost_since(self, finding: _EarlierFinding) -> list[str]:
         """Describes what cannot be read now, and could be when an earlier finding was reported."""
         lost = []
         for name in self.for_objects([finding.object, *finding.related]) or ():
@@ -62,7 +74,7 @@ class Unread:
         needed = [*_relevant(self._check, frozenset(), self._resources), *named]
         return any(self._reasons.get(name) == ERROR for name in needed)
 
-    def _was_read(self, name: str, finding: Offender) -> bool:
+    def _was_read(self, name: str, finding: _EarlierFinding) -> bool:
         if finding.unread is not None:
             return name not in finding.unread
 
