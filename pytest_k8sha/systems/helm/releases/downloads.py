@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.clusters.verbs.programs import PAGES
 from pytest_k8sha.core import commands, files, processes, yaml_io
 from pytest_k8sha.core.errors import (
@@ -144,10 +145,14 @@ def repository_options(
     return flags
 
 
+def helm_version() -> str:
+    """Returns the version of the Helm on PATH, such as 3.19.0. Raises `ProgramUnavailable`."""
+    answer = programs.run([commands.argv("helm version --short")], need="a Helm release")
+    return answer.stdout.strip().removeprefix("v").partition("+")[0]
+
+
 def _has_plain_http(command: str) -> bool:
     """Whether a command of the user's Helm has the option --plain-http."""
-    from pytest_k8sha.systems.helm.releases.runner import helm_version  # it imports the API client
-
     major_and_minor = re.findall(r"\d+", helm_version())[:2]
     return tuple(map(int, major_and_minor)) >= _PLAIN_HTTP_SINCE[command]
 

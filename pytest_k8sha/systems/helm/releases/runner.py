@@ -9,12 +9,14 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
-from pytest_k8sha.clusters.verbs import programs
 from pytest_k8sha.core import clock, commands, processes
 from pytest_k8sha.core.errors import ProgramFailed
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.rules.workloads.pod_references import Reference, references
 from pytest_k8sha.systems.helm.releases import simulation
+from pytest_k8sha.systems.helm.releases.downloads import (
+    helm_version as helm_version,
+)
 from pytest_k8sha.systems.helm.releases.monitor import Monitor
 from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, hook_events, pod_template
 from pytest_k8sha.systems.helm.releases.writes import Write, WriteRecorder
@@ -67,12 +69,6 @@ class Operation:
             if write.method != "DELETE" or write.is_refused
         }
         return [write for _, write in sorted(last.items()) if write.is_refused]
-
-
-def helm_version() -> str:
-    """Returns the version of the Helm on PATH, such as 3.19.0. Raises `ProgramUnavailable`."""
-    answer = programs.run([commands.argv("helm version --short")], need="a Helm release")
-    return answer.stdout.strip().removeprefix("v").partition("+")[0]
 
 
 class ReleaseRunner:

@@ -11,7 +11,7 @@ import pytest
 
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import FileProblems, UsageError
-from pytest_k8sha.systems.helm.releases import downloads, runner, values
+from pytest_k8sha.systems.helm.releases import downloads, values
 from pytest_k8sha.systems.helm.releases.configuration import Chart
 from pytest_k8sha.systems.helm.releases.sources import release_name, resolve
 from tests.chart_sources import commit, contents, dependency, git, pack, write, write_chart
@@ -196,6 +196,6 @@ def test_plain_http_is_passed_only_to_a_helm_that_has_it(
     folder, monkeypatch, version, command, expected
 ):
     """An older one would reject the whole command."""
-    monkeypatch.setattr(runner, "helm_version", lambda: version)
+    monkeypatch.setattr(downloads, "helm_version", lambda: version)
     options = downloads.repository_options(["oci://localhost/charts"], folder, command)
     assert ("--plain-http" in options) is expected
