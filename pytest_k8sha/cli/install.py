@@ -111,7 +111,6 @@ def install(
 
     from pytest_k8sha.cli import install_files
     from pytest_k8sha.reports.nightly.installation import FLEET, TENANTS, Installation
-    from pytest_k8sha.reports.nightly.store import split_bucket
     from pytest_k8sha.rules import permissions
     from pytest_k8sha.rules.tenancy import mapping
 
@@ -119,7 +118,7 @@ def install(
     _check_names(name, namespace, cluster_name)
     suites = options.suites(suite)
     if bucket:
-        split_bucket(bucket)
+        _check_bucket(bucket)
     if shards > 1 and not (bucket and fleet):
         raise UsageError(
             "shards share a fleet and a bucket", value=shards, remedy="add --fleet and --bucket"
@@ -193,13 +192,27 @@ def _nightly_arguments() -> list[str]:
         )
 
     for position, argument in enumerate(arguments, 1):
-        if written_credentials.first_line_in(argument):
+        # Without a scheme and a port, only the option shows that this is a URL.
+        is_push_url = parameters["push"] and argument.endswith(parameters["push"])
+        url = f"http://{parameters['push']}" if is_push_url and "://" not in argument else ""
+        if written_credentials.first_line_in(f"{argument}\n{url}"):
             problem = (
                 f"argument {position} after -- has a credential, which the CronJob would expose"
             )
             remedy = "put it into the job's Secret, and refer to its key as '$(KEY)'"
             raise UsageError(problem, remedy=remedy)
     return arguments
+
+
+def _check_bucket(bucket: str) -> None:
+    """Raises `UsageError` for a bucket URL that is invalid or has a credential."""
+    from pytest_k8sha.core.safety import written_credentials
+    from pytest_k8sha.reports.nightly.store import split_bucket
+
+    if written_credentials.first_line_in(bucket):
+        remedy = "put AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into the job's Secret"
+        raise UsageError("--bucket has a credential, which the CronJob would expose", remedy=remedy)
+    split_bucket(bucket)
 
 
 def _check_schedule(schedule: str, time_zone: str) -> None:

@@ -21,7 +21,10 @@ _KNOWN_FORMAT = re.compile(
     re.VERBOSE,
 )
 """Keys that their issuer marks with a prefix, and URLs that grant access."""
-_REFERENCE = re.compile(r"\b(?:env:\w+|file:/[\w./-]+)|\$\(\w+\)|\$\{\w+}")
+_REFERENCE = re.compile(
+    r"\b(?:env:\w+|file:/[\w./-]+)|\$\(\w+\)|\$\{\w+}"
+    r"|[Pp]assword:(?=[ \t]*\n\s+(?:secretName|secretKeyRef|valueFrom):)"
+)
 """Names the place of a credential."""
 _EMPTY_LOGIN = re.compile(r"(?<=://)(?:[\w.-]*:)?-@")
 """The login of a URL, after its password was replaced because it is a reference."""
@@ -30,6 +33,29 @@ _TOKEN_FIELD = re.compile(
     r"""(?!(?:true|false|null)\b)[\w.~+/=-][\w.~+/=:-]*[\w=-](?=[ \t]*(?:["',}#]|$))"""
 )
 """In a file, unlike in a message, even a short value of such a key is a credential."""
+
+_FIELD_NAME = r"(?:pass(?:word|wd|phrase)|_pass|(?:secret|api|account)[_-]?(?:access[_-]?)?key|client[_-]?secret)"
+_VALUE = r"(?!(?:true|false|null|none)\b)[^\s\"'`,#$<\[\]{}|>-]"
+"""The start of a literal value. `first_line_in` has replaced each reference with a hyphen."""
+_CONFIGURED = re.compile(
+    rf"""
+    ^[ \t]*[\w.-]*{_FIELD_NAME}[ \t]*=[ \t]*["']?{_VALUE}[^\s(\[]*(?=\s|$)    # INI, TOML, properties
+    | {_FIELD_NAME}["']?:[ \t]+[|>][-+\d]*[ \t]*(?:\#.*)?\n\s*{_VALUE}       # a YAML block scalar
+    | {_FIELD_NAME}["']?:[ \t]*\n[ \t]+["']?{_VALUE}[^\s:]*$                 # a value on the next line
+    | \b_?auth["']?[ \t]*[:=][ \t]*["']?
+      (?=[a-z]*[\d+/=]|[a-z]*(?-i:[A-Z]{{2}}))[a-z\d+/]{{8,}}=*(?=["'\s,}}]|$)  # a registry login in base64
+    | (?<![\w-])--(?!no-|ask-)(?:\w+-)*(?:{_FIELD_NAME}|token)
+      ["']?(?:,\s*|[ \t]*\n[ \t]*-[ ]|[ \t]+|=)["']?{_VALUE}                  # an option of a command
+    | (?:\bmachine\s+\S+|^default)\s+(?:(?:login|account)\s+\S+\s+)*password\s+{_VALUE}  # netrc
+    | ^[\w.*-]+:(?:\d{{4,5}}|\*):[\w*-]+:[\w*-]+:{_VALUE}[^\s:]*$  # pgpass
+    | \b(?:slack|dingtalk|wecom)\+https?://[^\s/]+/{_VALUE}                   # a receiver of notifications
+    | [?&](?:[\w-]*(?:token|signature|{_FIELD_NAME})|sig)=(?!&){_VALUE}      # a signed URL
+    | (?:^|(?<=[\s"'=]))(?!mailto:|(?:user|group|serviceaccount|oidc):)[\w.-]+:(?!//){_VALUE}[^\s@"']*
+      @(?!sha\d+:)(?:[\w.-]+|\[[\da-f:]+\])(?::\d|/|\()                       # a login without a scheme
+    """,
+    re.VERBOSE | re.IGNORECASE | re.MULTILINE,
+)
+"""Credentials in the syntax of configuration files and arguments."""
 
 _COMMAND_LOGIN = re.compile(
     r"(\b(?:mysql|mariadb)\w* [^\n]{0,80}?(?<= )-p|\s(?:-u|--user)[ =][\w.-]+:|--password )\S+"
@@ -82,12 +108,15 @@ def first_line_in(text: str) -> int | None:
     literal = _EMPTY_LOGIN.sub("", _REFERENCE.sub("-", text))
     masked = _TOKEN_FIELD.sub(rf"\1{MASK}", _mask_formats(literal))
 
+    configured = _CONFIGURED.search(literal)
+    configured_line = literal.count("\n", 0, configured.start()) + 1 if configured else None
+
     pairs = zip(literal.splitlines(), masked.splitlines(), strict=False)
     for number, (before, after) in enumerate(pairs, 1):
         # An exception can quote a finding that is already redacted.
-        if after.count(MASK) > before.count(MASK):
+        if number == configured_line or after.count(MASK) > before.count(MASK):
             return number
-    return None
+    return configured_line
 
 
 def _mask_formats(text: str) -> str:

@@ -58,6 +58,14 @@ def open_store(location: str) -> Store:
 def split_bucket(location: str) -> tuple[str, str]:
     """Returns the bucket and the prefix of ``s3://BUCKET/PREFIX``. Raises `UsageError`."""
     bucket, _, prefix = location.removeprefix("s3://").partition("/")
+    # A secret key can contain a slash, which puts the @ into the prefix.
+    authority = location.split("://", 1)[-1].partition("/")[0]
+    if "@" in authority or (":" in authority and "@" in location):
+        raise UsageError(
+            "a bucket URL cannot have credentials",
+            remedy="write s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        )
+
     if not location.startswith("s3://") or not bucket:
         raise UsageError(
             "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"

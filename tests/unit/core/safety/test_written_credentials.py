@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.core.safety.written_credentials import mask_prose
+from pytest_k8sha.core.safety.written_credentials import first_line_in, mask_prose
 
 
 @pytest.mark.parametrize(
@@ -50,3 +50,43 @@ def test_the_question_can_mark_an_answer_as_a_credential():
 )
 def test_an_answer_without_a_credential_is_unchanged(sentence):
     assert mask_prose(sentence) == sentence
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "aws_secret_access_key = tulip",
+        "password: |\n  tulip",
+        "db_password:\n  tulip",
+        '{"auths": {"registry": {"auth": "bWU6dHVsaXA="}}}',
+        "notify: wecom+https://chat.example.com/tulip",
+        "command: [client, --password, tulip]",
+        "- --api-token\n- tulip",
+        "machine db\n  login me\n  password tulip",
+        "DB_PASS=tulip",
+        "db:5432:orders:me:tulip",
+        "me:tulip@gateway:9091",
+        "https://example.com/report?sig=tulip",
+    ],
+)
+def test_a_credential_in_a_file_is_found(text):
+    assert first_line_in(f"# settings\n{text}\n") == 2
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "aws_secret_access_key = ${KEY}",
+        "password: |\n  env:DB",
+        "password:\n  secretName: db",
+        "auth: kubernetes",
+        "notify: slack+https://chat.example.com/$(HOOK)",
+        "command: [client, --password, $(DB), --password-file, /etc/db]",
+        "me:$(PASSWORD)@gateway:9091",
+        "image: app:1@sha256:0123",
+        "user: sso:ann@example.com",
+        "https://example.com/report?sig=$(SIGNATURE)",
+    ],
+)
+def test_references_and_ordinary_settings_are_accepted(text):
+    assert first_line_in(text) is None

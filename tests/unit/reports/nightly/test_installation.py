@@ -192,3 +192,20 @@ def test_the_chart_refuses_a_credential(values: dict[str, Any]) -> None:
     assert (done.code, done.stdout) == (1, "")
     assert "Secret k8sha" in done.stderr
     assert "canary" not in done.stderr
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "--bucket s3://me:canary@records/eu",
+        "--bucket s3://me:canary/1@records/eu",
+        "-- --push me:canary@gateway:9091",
+        "-- --push=me:canary@gateway",
+        "-- --link https://example.com/report?sig=canary",
+    ],
+)
+def test_an_address_with_a_credential_is_refused(arguments: str) -> None:
+    done = CliRunner().invoke(app, ["install", *arguments.split()])
+
+    assert (done.exit_code, done.stdout) == (2, "")
+    assert "canary" not in done.output
