@@ -93,6 +93,7 @@ def restore_manifests(
         for name in _add_namespaces(backup, cluster):
             progress(f"creating namespace {name}, which is neither in the backup nor in {into}")
         result = apply(backup, cluster, overwrite=overwrite)
+        progress("waiting until the claims are bound and the pods are ready")
         compared, outcome = verification.verify(backup, cluster, result)
 
     counts = {str(class_): compared.counts[class_] for class_ in completeness.Class}
@@ -122,7 +123,7 @@ def restore_manifests(
     else:
         console.table(["class", "objects"], counts.items())
         if outcome:
-            console.table(["outcome", "claims, workloads and Services"], verdicts.items())
+            console.table(["outcome", "claims, workloads, Services and routes"], verdicts.items())
         for name, reason in (*notes.items(), *failures.items()):
             console.say(f"{name}: {reason}")
 

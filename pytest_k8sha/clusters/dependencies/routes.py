@@ -22,7 +22,7 @@ def route_edges(route: Object, services: Services) -> Iterator[Edge]:
     """Yields the edges from an Ingress or a Gateway API route to its Services; none for any other object."""
     spec = route.get("spec") or {}
     if route["kind"] == "Ingress":
-        references = _ingress_references(spec)
+        references = ingress_references(spec)
     elif route.get("apiVersion", "").startswith(GATEWAY_API):
         references = _gateway_references(spec)
     else:
@@ -39,7 +39,7 @@ def route_edges(route: Object, services: Services) -> Iterator[Edge]:
             yield Edge(str(ObjectRef.of(route)), *target, "route", host)
 
 
-def _ingress_references(spec: Object) -> Iterator[tuple[str, Object]]:
+def ingress_references(spec: Object) -> Iterator[tuple[str, Object]]:
     """Yields each host of an Ingress with a reference to a Service. The default backend has no host."""
     backends = [("", spec.get("defaultBackend"))]
     for rule in spec.get("rules") or ():

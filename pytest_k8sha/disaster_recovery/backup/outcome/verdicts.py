@@ -29,6 +29,8 @@ from pytest_k8sha.disaster_recovery.backup.outcome.state import (
     volume_key,
 )
 from pytest_k8sha.rules.workloads.pod_references import references
+from pytest_k8sha.rules.workloads.pod_resources import containers
+from pytest_k8sha.rules.workloads.workload import ports_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
@@ -48,7 +50,7 @@ class RestoreTarget:
     """What the cluster that received a restore can show."""
 
     find: Callable[[Key], Object | None]
-    """Returns a ConfigMap or a Secret of the cluster."""
+    """Returns an object of the core API group from the cluster."""
     omitted: Collection[Key] = ()
     """The objects that the restore left out on purpose. What needs one of them is not evaluated."""
     runs_pods: bool = True
@@ -269,12 +271,30 @@ class RestoreVerdicts:
         workloads = self._selected_workloads(key, service)
         if workloads and all(finding.is_failed for finding in workloads):
             return self._failed_service(key, service, workloads)
+
+        # While a workload is starting, a pod with the port may still appear.
+        if workloads and all(finding.is_passed for finding in workloads):
+            unknown = self._unknown_target_ports(key, service)
+            if unknown:
+                return _without_target_ports(key, service, unknown)
+
         if self._has_endpoint(key, service):
             return Finding.passed(key, "it has a ready endpoint")
 
         if any(finding.is_passed or finding.is_inconclusive for finding in workloads):
             return self._unfinished(key, "it has no ready endpoint")
         return Finding.skipped(key, "it selects no workload that is expected to run here")
+
+    def _unknown_target_ports(self, key: Key, service: Object) -> list[str]:
+        """Returns the named target ports that none of the selected pods declares."""
+        declared = {
+            port.get("name")
+            for pod in self._state.of_kind("Pod", key.namespace)
+            if covers(service["spec"].get("selector"), labels_of(pod))
+            for port in ports_of(containers(pod["spec"]))
+        }
+        targets = [port.get("targetPort") for port in service["spec"].get("ports") or ()]
+        return [name for name in targets if isinstance(name, str) and name not in declared]
 
     def _failed_service(self, key: Key, service: Object, workloads: list[Finding]) -> Finding:
         """Judges a Service whose workloads have all failed. Some of their pods may still be ready."""
@@ -316,6 +336,18 @@ class RestoreVerdicts:
                 if is_current and value_at(endpoint, "conditions.ready") is not False:
                     return True
         return False
+
+
+def _without_target_ports(key: Key, service: Object, unknown: list[str]) -> Finding:
+    """Judges a Service with target ports that do not exist. Waiting cannot change the result."""
+    spec = service["spec"]
+    seen = f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
+    # The clients of a headless Service connect to the pods directly.
+    if len(unknown) < len(spec["ports"]) or spec.get("clusterIP") == "None":
+        return Finding.skipped(key, f"{seen}; its clients may not need that port")
+
+    remedy = "set targetPort to the name or the number of a container port"
+    return Finding.failed(key, seen, code="unknown-target-port", remedy=remedy)
 
 
 def _ready_at_backup(workload: Object) -> int | None:

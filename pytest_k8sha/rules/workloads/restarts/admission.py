@@ -125,9 +125,7 @@ class Admission:
     ) -> dict[str, str]:
         """Returns those of the ``denials`` that the API server decides. It names only the first one that denies."""
         # A dry run is not sent by the pod's controller, so it cannot decide policies that depend on the user.
-        by_user = {
-            name for name, policy in policies.items() if _READS_USER.search(str(policy["spec"]))
-        }
+        by_user = {name for name, policy in policies.items() if reads_user(policy)}
         answer = self._server_denial(pod)
         if answer == "":
             return dict.fromkeys(denials.keys() - by_user, "")
@@ -273,6 +271,11 @@ class Admission:
             "set these fields in the pod template, or in the injector of a sidecar, after testing that the image runs "
             f"with them; until then, only a lower {ENFORCE} label on the namespace lets pods start",
         )
+
+
+def reads_user(policy: Object) -> bool:
+    """Whether the decision of a policy can depend on who sends the request."""
+    return bool(_READS_USER.search(str(policy["spec"])))
 
 
 def _limit_ranges(pod: NextPod) -> Iterator[Finding]:

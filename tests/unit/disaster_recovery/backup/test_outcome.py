@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
+from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+from pytest_k8sha.disaster_recovery.backup.outcome import waiting
 from pytest_k8sha.disaster_recovery.backup.outcome.node_labels import required_labels
 from pytest_k8sha.disaster_recovery.backup.outcome.state import RestoredState
 from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget, RestoreVerdicts
@@ -107,3 +111,92 @@ def test_the_step_of_a_drill_has_the_worst_verdict():
 
     assert with_findings(StepOutcome("equal"), findings).verdict is Verdict.FAILED
     assert with_findings(StepOutcome("equal"), findings[:1]).verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.fixture
+def awaited(monkeypatch):
+    """Returns the outcome on a local cluster that has the objects, and answers a dry run with ``error``."""
+
+    def pause(seconds):
+        assert seconds == waiting._POLICY_DELAY, "there is nothing else to wait for"
+
+    def run(restored, *others, error=None, omitted=()):
+        objects = [*restored, *others, manifest("Node", "here", namespaced=False)]
+        for obj in objects:
+            obj["metadata"]["uid"] = f"{obj['kind']}-{obj['metadata']['name']}"
+        state = RestoredState(objects)
+
+        def resource(_version, kind):
+            return Mock(
+                find=lambda name, namespace: state.objects.get(Key("", kind, namespace, name)),
+                create=Mock(side_effect=error),
+            )
+
+        monkeypatch.setattr(waiting, "read_state", lambda *_: state)
+        monkeypatch.setattr(waiting, "sealing", Mock())
+        monkeypatch.setattr(waiting.clock, "pause", pause)
+        cluster = Mock(resource=resource)
+        findings = waiting.await_outcome(cluster, by_key(*restored), omitted=by_key(*omitted))
+        return list(results(findings).values())
+
+    return run
+
+
+def test_a_cron_job_fails_only_without_what_it_needs(awaited):
+    job = workload("dump", claims=["db"])
+    cron_job = manifest("CronJob", "dump", "batch/v1", spec={"jobTemplate": job})
+
+    assert awaited([cron_job]) == ["pod-dependency-missing"]
+    assert awaited([cron_job], claim("db")) == ["not evaluated"]
+    assert awaited([cron_job], omitted=[claim("db")]) == ["not evaluated"]
+
+
+def test_an_ingress_fails_only_without_its_service(awaited):
+    spec = {"defaultBackend": {"service": {"name": "web"}}, "tls": [{"secretName": "web"}]}
+    ingress = manifest("Ingress", "web", "networking.k8s.io/v1", spec=spec)
+
+    assert awaited([ingress]) == ["backend-missing"]
+    assert awaited([ingress], service("web")) == ["not evaluated"]
+
+
+def test_a_simulated_pod_passes_only_with_its_pull_secret(awaited):
+    ready = pod(READY)
+    ready["spec"]["imagePullSecrets"] = [{"name": "registry"}]
+
+    assert awaited([database(1)], ready) == ["not evaluated"]
+    assert awaited([database(1)], ready, manifest("Secret", "registry")) == ["passed"]
+
+
+@pytest.mark.parametrize(
+    ("targets", "expected"), [(["typo"], "unknown-target-port"), (["typo", "sql"], "not evaluated")]
+)
+def test_an_unknown_target_port_is_reported_without_waiting(awaited, targets, expected):
+    ready = pod(READY)
+    ready["metadata"]["labels"] = {"app": "db"}
+    ready["spec"]["containers"] = [{"ports": [{"name": "sql"}]}]
+    front = service("db")
+    front["spec"]["ports"] = [{"targetPort": name} for name in targets]
+
+    assert awaited([database(1), front], ready) == ["passed", expected]
+
+
+@pytest.mark.parametrize(
+    ("status", "reason", "expression", "expected"),
+    [
+        (422, "Invalid", "false", "pod-not-created"),
+        (422, "Invalid", "request.userInfo.username == 'ann'", "not evaluated"),
+        (409, "AlreadyExists", "true", "passed"),
+        (500, "InternalError", "true", "not evaluated"),
+    ],
+)
+def test_a_restored_policy_must_admit_the_next_pod(awaited, status, reason, expression, expected):
+    spec = {
+        "matchConstraints": {"resourceRules": [{"resources": ["pods"]}]},
+        "validations": [{"expression": expression}],
+    }
+    policy = manifest("ValidatingAdmissionPolicy", "p", namespaced=False, spec=spec)
+    denied = "ValidatingAdmissionPolicy 'p' with binding 'p' denied request"
+    message = denied if status == 422 else ""
+    error = ApiError(status, method="POST", path="", reason=reason, message=message)
+
+    assert awaited([database(1), policy], pod(READY), error=error) == [expected]
