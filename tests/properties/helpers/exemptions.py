@@ -63,6 +63,7 @@ EXPIRY = {
     ("AVL-USE-003", "*Metrics.timestamp"): "it counts addresses and objects, and uses no sample",
     ("RST-VEL-008", "backups"): "it checks what a Schedule selects; RST-VEL-009 checks its Backups",
     ("TEN-VIS-001", "Lease.renewTime"): "it checks who can list Leases, and not their content",
+    ("AVL-API-001", "Lease.renewTime"): "it asks each API server; AVL-API-002 checks the Leases",
     ("RST-WFL-001", "backups"): "it checks templates, and reads no run",
     (
         (

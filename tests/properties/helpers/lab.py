@@ -110,11 +110,9 @@ class Lab:
         if wanted == self.objects:
             return
 
-        for key, obj in reversed(list(self.objects.items())):
-            is_updated = key in wanted and (in_place or key.kind == "Namespace")
-            if wanted.get(key) != obj and not is_updated:
-                self._delete(key)
-                del self.objects[key]
+        for key in self._outdated(wanted, in_place=in_place):
+            self._delete(key)
+            del self.objects[key]
         eventually(lambda: not self._garbage(), what="deleted pods are gone", timeout=TIMEOUT)
 
         for key, obj in wanted.items():
@@ -122,12 +120,25 @@ class Lab:
                 self._apply(key, obj)
         self._await_controllers()
 
+    def _outdated(self, wanted, *, in_place):
+        """Returns the keys of the objects to delete, in that order."""
+        keys = []
+        for key, obj in reversed(self.objects.items()):
+            is_updated = key in wanted and (in_place or key.kind == "Namespace")
+            if wanted.get(key) != obj and not is_updated:
+                keys.append(key)
+
+        # A StatefulSet would create its deleted claim again.
+        if any(key[:2] == CLAIM for key in keys):
+            keys = [key for key in self.objects if key.kind == "StatefulSet"] + keys
+        return list(dict.fromkeys(keys))
+
     def _apply(self, key, obj):
         if key.namespace:
             self._ensure_namespace(key.namespace)
 
         resource = self.cluster.resource(key.api_version, key.kind)
-        if key not in self.objects and resource.find(key.name, key.namespace):
+        if key[:2] != CLAIM and key not in self.objects and resource.find(key.name, key.namespace):
             self._preexisting.add(key)
 
         applied = resource.apply(self._with_owner_uids(obj))
