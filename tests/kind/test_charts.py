@@ -183,7 +183,8 @@ def test_the_mutant_fails_with_its_cause(runs: Runs, matrix: Matrix, name: str) 
     run = runs[name].result()
     assert run.code == 1, run.output
     detection.assert_detected(mutant, run.checks)
-    matrix.put(mutant.checks[0], f"real-pods/{name}", "failed")
+    for check in mutant.checks:
+        matrix.put(check, f"real-pods/{name}", "failed")
 
     codes = {code for result in run.checks.values() for code in detection.codes(result)}
     assert codes == {finding.code for finding in mutant.findings}, run.output

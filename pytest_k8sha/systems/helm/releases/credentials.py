@@ -90,8 +90,8 @@ def _printed_forms(value: object) -> list[str]:
         return []
 
     # Helm reads each number of a file as a float, which a template prints as 1.2345678e+07.
-    mantissa, _, _ = f"{Decimal(str(value)).normalize():e}".partition("e")
-    return [str(value), f"{value:,}", f"{mantissa}e+"]
+    mantissa, _, exponent = f"{Decimal(str(value)).normalize():e}".partition("e")
+    return [str(value), f"{value:,}", f"{mantissa}e{int(exponent or 0):+03d}"]
 
 
 def _in_text(text: str) -> Iterator[Credential]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 import threading
@@ -111,8 +112,13 @@ class ValueMask:
 
 
 def _quoted_forms(text: str) -> set[str]:
-    """Returns a text as it is, as Helm's toJson writes it, and as the validation of a schema quotes it."""
+    """Returns a text as it is, as Helm's toJson and b64enc write it, and as the validation of a schema quotes it."""
     escaped = json.dumps(text, ensure_ascii=False)[1:-1]
     in_json = re.sub("[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)
     in_single_quotes = escaped.replace('\\"', '"').replace("'", "\\'")
-    return {text, in_json, in_single_quotes}
+    forms = {text, in_json, in_single_quotes}
+
+    # `Masks` knows base64 only without its last characters, which depend on what follows the text.
+    if len(text) >= MIN_SECRET:
+        forms.add(base64.b64encode(text.encode(errors="replace")).decode())
+    return forms

@@ -38,6 +38,7 @@ def record(
     seen: str,
 ) -> None:
     """Records the first finding of each cause. Without a failure, the release passes if one of ``steps`` completed."""
+    steps = tuple(steps)
     distinct: dict[object, Finding] = {}
     for finding in findings:
         distinct.setdefault(
@@ -52,7 +53,20 @@ def record(
     elif history.completed(*steps):
         judge.add([history.passed(None, seen)])
     else:
-        judge.add([history.skipped(None, history.why_not_upgraded or "an earlier step failed")])
+        judge.add([history.skipped(None, _why_not_completed(history, steps))])
+
+
+def _why_not_completed(history: History, steps: tuple[StepName, ...]) -> str:
+    # These steps need no old version, so the lack of one is not the reason.
+    needs_no_upgrade = StepName.NEW_INSTALL in steps or StepName.REPEAT in steps
+    install = history.step(StepName.NEW_INSTALL)
+    if needs_no_upgrade and install and not history.step(StepName.UPGRADE):
+        return (
+            "an earlier step failed"
+            if install.succeeded
+            else "the new version could not be installed"
+        )
+    return history.why_not_upgraded or "an earlier step failed"
 
 
 def _record_tables(judge: Judge, histories: list[History]) -> None:
@@ -148,8 +162,8 @@ def judge_steps(judge: Judge, release_histories: list[History]) -> None:
 def judge_deletions(judge: Judge, release_histories: list[History]) -> None:
     """Compares the objects before and after each upgrade and the rollback.
 
-    It fails for a deleted claim, CRD or namespace, for a deleted object that a pod template still
-    names, and for a claim that pods leave for an empty one. What an uninstall deletes is only listed.
+    It fails for a deleted claim, CRD, namespace or database, for a deleted object that a pod template
+    still names, and for data that a container no longer finds at its path. What an uninstall deletes is only listed.
     After a refused upgrade, it replaces the refused object and upgrades again. It is inconclusive if
     the upgrade still fails.
     """

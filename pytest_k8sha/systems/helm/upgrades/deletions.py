@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, owner_of, value_at
+from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import SWITCHOVER_KINDS
 from pytest_k8sha.rules.workloads.pod_references import references
 from pytest_k8sha.systems.helm.releases.objects import CLAIM, DEFINITION, State, pods_of
-from pytest_k8sha.systems.helm.upgrades import pods
+from pytest_k8sha.systems.helm.upgrades import mounts, pods
 from pytest_k8sha.systems.helm.upgrades.steps import Step, StepName
 
 if TYPE_CHECKING:
@@ -25,6 +27,7 @@ _LOSSES = {
     "Namespace": ("namespace-deleted", "all objects in it"),
 }
 """For each kind: the cause code, and what is deleted with such an object."""
+_DATABASE_LOSS = ("database-deleted", "the database that its operator runs")
 _KEEP_NEW = "Add the annotation helm.sh/resource-policy: keep to it in the new version."
 _KEEP_NAMES = (
     "Keep the names of the claim, the StatefulSet and its volumeClaimTemplates. If the data is no longer needed, "
@@ -77,7 +80,7 @@ def findings(history: History) -> Iterator[Finding]:
             if not is_rollback:
                 kinds_lost_earlier.add(key.kind)
 
-            code, loss = _LOSSES[key.kind]
+            code, loss = _LOSSES.get(key.kind, _DATABASE_LOSS)
             text = f"the {step.name} deletes it with {loss}"
             if step.replaced:
                 text = f"once users replace {history.names(step.replaced)}, {text}"
@@ -90,8 +93,27 @@ def findings(history: History) -> Iterator[Finding]:
             own_remedy = _KEEP_NEW if is_rollback else ""
             yield history.failed(key, text, "used-object-deleted", own_remedy)
 
-        if step.name is StepName.UPGRADE and not step.not_ready:
-            yield from _abandoned_claims(history, step)
+        if step.name is StepName.UPGRADE:
+            abandoned = {} if step.not_ready else dict(_abandoned_claims(history, step))
+            yield from abandoned.values()
+            yield from mounts.findings(history, step, {*abandoned, *deleted(step)})
+            yield from _other_custom_resources(history, step)
+
+
+def _other_custom_resources(history: History, step: Step) -> Iterator[Finding]:
+    """Names the deleted custom resources that are not known to hold data."""
+    for key in deleted(step):
+        is_custom = "." in key.group and key.group not in BUILT_IN_GROUPS
+        if is_custom and key in step.before.of_release(key.kind) and key not in _with_data(step):
+            text = "the upgrade deletes it, and whether its operator then deletes data is unknown"
+            yield history.skipped(key, text)
+
+
+def _is_database(step: Step, key: Key) -> bool:
+    """Whether an object of the release is the custom resource of a known database operator."""
+    return (key.group, key.kind) in set(SWITCHOVER_KINDS) and key in step.before.of_release(
+        key.kind
+    )
 
 
 def _of_failed_upgrade(history: History, step: Step) -> Iterator[Finding]:
@@ -122,11 +144,11 @@ def _remedy(history: History, step: Step, key: Key) -> str:
 
 def _with_data(step: Step) -> list[Key]:
     """Returns the deleted objects that hold data. The claim of an ephemeral volume is meant to end with its pod."""
-    keys = [key for key in deleted(step) if key.kind in _LOSSES]
+    keys = [key for key in deleted(step) if key.kind in _LOSSES or _is_database(step, key)]
     return [key for key in keys if owner_of(step.before.objects[key]).get("kind") != "Pod"]
 
 
-def _abandoned_claims(history: History, step: Step) -> Iterator[Finding]:
+def _abandoned_claims(history: History, step: Step) -> Iterator[tuple[Key, Finding]]:
     """Yields the claims that still exist, while the pods have moved to new, empty volumes."""
     mounted = _mounted_claims(step.after)
     empty = sorted(mounted - step.before.objects.keys())
@@ -135,10 +157,10 @@ def _abandoned_claims(history: History, step: Step) -> Iterator[Finding]:
     for key in sorted(_mounted_claims(step.before) - mounted - set(deleted(step))):
         if empty:
             text = f"after the upgrade no pod mounts it, and pods start with the empty {history.names(empty)}"
-            yield history.failed(key, text, "claim-abandoned", remedy)
+            yield key, history.failed(key, text, "claim-abandoned", remedy)
         elif _has_pods_without_claims(step, key):
             text = "after the upgrade no pod mounts it, and its workload runs without any claim"
-            yield history.failed(key, text, "claim-abandoned", remedy)
+            yield key, history.failed(key, text, "claim-abandoned", remedy)
 
 
 def _has_pods_without_claims(step: Step, claim: Key) -> bool:

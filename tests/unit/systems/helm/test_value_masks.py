@@ -87,3 +87,10 @@ def test_a_credential_is_found_in_a_long_line():
     mask = ValueMask()
     mask.learn_values({"dashboard": dashboard})
     assert mask("hidden7") == MASK
+
+
+@pytest.mark.parametrize(
+    ("value", "printed"), [("hidden78", "aGlkZGVuNzg="), ("481516234", "4.81516234e+08")]
+)
+def test_no_end_of_an_encoded_credential_is_left(tmp_path, value, printed):
+    assert mask_for(tmp_path, f"password: {value}")(printed) == MASK
