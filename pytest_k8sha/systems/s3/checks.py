@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 DAY = 86400.0
 MEDIAN_WINDOW = 10
 """The number of consecutive backups from which a median size is computed."""
+_UNFINISHED = (".partial", ".part", ".filepart", ".tmp", ".temp", ".incomplete", ".inprogress")
+"""The endings of files that are still being written, or whose transfer was interrupted."""
 
 _check = partial(check, impact="observe", controls=BACKUP_STORAGE)
 
@@ -38,7 +40,7 @@ class StoredBackups:
 
     plan: ObjectStorePlan
     items: list[Item]
-    """The objects that match the plan's pattern, oldest first."""
+    """The objects that match the plan's pattern and are not temporary files, oldest first."""
     now: Interval
     """The time on the store's clock."""
     skew: Interval
@@ -106,7 +108,7 @@ def _read_store(plan: ObjectStorePlan) -> StoredBackups:
     for item in bucket.items():
         name = item.key.rpartition("/")[2]
         # A key that ends with a slash is a folder placeholder that a web console created.
-        if name and fnmatchcase(name, plan.file):
+        if name and fnmatchcase(name, plan.file) and not _is_unfinished(name, plan):
             items.append(item)
     items.sort(key=lambda item: (item.modified, item.key))
 
@@ -121,6 +123,11 @@ def _read_store(plan: ObjectStorePlan) -> StoredBackups:
     if plan.locked and items and isinstance(bucket, S3) and supports_locks:
         lock = _lock_of(bucket, items[-1])
     return StoredBackups(plan, items, now, skew, care, newest_lock=lock)
+
+
+def _is_unfinished(name: str, plan: ObjectStorePlan) -> bool:
+    """Whether a file has a temporary name, for which the plan's pattern does not ask."""
+    return name.lower().endswith(_UNFINISHED) and not plan.file.lower().endswith(_UNFINISHED)
 
 
 def _lock_of(bucket: S3, item: Item) -> Retention | str:
@@ -141,7 +148,9 @@ def _lock_of(bucket: S3, item: Item) -> Retention | str:
 )
 def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
     """The age is measured by the store's own clock. If the clock skew between the store and this
-    machine exceeds the maximum age, the result is inconclusive.
+    machine exceeds the maximum age, the result is inconclusive. A file that ends in `.partial`,
+    `.part`, `.filepart`, `.tmp`, `.temp`, `.incomplete` or `.inprogress` is not a backup, unless
+    the pattern `file` has that ending.
     """
     table(judge, object_stores)
     fresh(judge, object_stores)
@@ -249,7 +258,8 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
 def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
     """The oldest backup must be as old as the retention period of the plan, less its maximum age.
     The longest gap is measured within that period, including the time since the newest backup. A
-    store without a backup fails.
+    store without a backup fails. A file below `min_size` does not count if it is empty or less than
+    half as large as the newest.
     """
     kept(judge, object_stores)
 
@@ -258,13 +268,19 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that the backups cover the plan's retention period, without gaps."""
     judge = about(judge, None)
     for store in _readable(judge, stocks):
-        if not store.items:
-            judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
+        backups = _large_enough(store)
+        too_small = len(store.items) - len(backups)
+        note = f"; files that are too small to count (min_size): {too_small}" if too_small else ""
+        small_remedy = (
+            "find out why the backup job wrote files that are too small; " if too_small else ""
+        )
+        if not backups:
+            judge.failed(store.plan.name, seen=f"it holds no backup{note}", code="no-backup")
             continue
 
         plan = store.plan
         since = store.now.lo - store.plan.retention
-        oldest = store.items[0].modified
+        oldest = backups[0].modified
         reach = (store.now.hi - oldest) / DAY
         reaches = oldest <= since + plan.max_age
         days = f"the oldest is {reach:.1f} days old, {plan.retention / DAY:g} days are required"
@@ -272,14 +288,14 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         judge.that(
             reaches,
             f"{plan.name}: reach",
-            seen=days,
-            remedy=remedy,
+            seen=days + note,
+            remedy=small_remedy + remedy,
             name=plan.name,
             code="retention-too-short",
         )
 
         # The time since the newest backup is a gap too. Gaps that ended before the retention period do not count.
-        moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
+        moments = [*((item.modified, item.key) for item in backups), (store.now.hi, "now")]
         gap, ended_by = max(
             (end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since
         )
@@ -289,11 +305,22 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         judge.that(
             gap <= store.longest,
             subject,
-            seen=days,
-            remedy=remedy,
+            seen=days + note,
+            remedy=small_remedy + remedy,
             name=plan.name,
             code="backup-gap",
         )
+
+
+def _large_enough(store: StoredBackups) -> list[Item]:
+    """Returns the backups without the empty and nearly empty files that failed jobs leave."""
+    if not store.items:
+        return []
+
+    # The plan's minimum is for the newest backup, and the data may have grown past it only recently.
+    half_of_newest = max(1, store.items[-1].size // 2)
+    minimum = min(store.plan.min_size, half_of_newest)
+    return [item for item in store.items if item.size >= minimum]
 
 
 @_check(

@@ -188,7 +188,12 @@ class _Schedule:
             self.obj,
             reported_as=(self.obj, last_success.OVERDUE),
         )
-        return self._recency.applied_to(answer, self._repair)
+        recency = last_success.for_namespaces(self._recency, self._last_backup, [claim.namespace])
+        return recency.applied_to(answer, self._repair)
+
+    @cached_property
+    def _last_backup(self) -> Object | None:
+        return self.velero.last_backup(self.obj)
 
     @cached_property
     def is_failing(self) -> bool:

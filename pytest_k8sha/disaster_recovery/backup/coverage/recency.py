@@ -63,7 +63,8 @@ def recency(objects: ClusterObjects, schedule: str, *, last_success: str, since:
         defect = "is redacted in this copy" if is_redacted(schedule) else "is invalid or never runs"
         return Recency(f"{history}, and its schedule {defect}", is_overdue=age > _MAX_AGE)
     if age > limit:
-        return Recency(f"{history}, and one is due within {hours(limit)}", is_overdue=True)
+        allowed = f"its schedule allows at most {hours(limit)} without one"
+        return Recency(f"{history}, although {allowed}", is_overdue=True)
 
     if not last_success:
         return Recency(f"{history} yet")

@@ -37,7 +37,15 @@ _FAILED = re.compile(
     r"degraded|error|failed|failure|faulted|health_(err|warn)|invalid|noncompliant|red|rejected|unhealthy",
     re.IGNORECASE,
 )
-_LAST_OPERATION = re.compile(r"last|latest|operation")
+# These count only for a whole object, because an unused part, such as a network interface, is down too.
+_DOWN = re.compile(
+    r"broken|corrupt(ed)?|crashed|(crashloop|imagepull)backoff|dead|down|offline|oomkilled|unreachable",
+    re.IGNORECASE,
+)
+# A healthy object has recovered from its last operation, but still lacks a backup that failed.
+_LAST_OPERATION = re.compile(
+    r"(last|latest)(?!(Full|Scheduled)?(Backup|Snapshot|Archiv))|operation"
+)
 
 _OWN_STATES = {
     # The operator has a fixed sentence for each state.
@@ -72,6 +80,9 @@ def meaning_of(obj: Object, field: StatusField) -> Meaning:
     word = _word(field)
     if _HEALTHY.fullmatch(word) or _SUCCEEDED.fullmatch(word):
         return Meaning.HEALTHY
+
+    if _DOWN.fullmatch(word) and field in _phases(obj):
+        return Meaning.FAILED
 
     # UPDATE_FAILED and update-failed mean the same as UpdateFailed.
     if word.isupper() or word.islower():
@@ -150,7 +161,10 @@ def _describe(obj: Object, field: StatusField) -> str:
 
     word = _word(field)
     is_known = (
-        field.type is FieldType.READINESS or word in _own_states(obj) or _FAILED.fullmatch(word)
+        field.type is FieldType.READINESS
+        or word in _own_states(obj)
+        or _FAILED.fullmatch(word)
+        or _DOWN.fullmatch(word)
     )
     shown = word if is_known else identifier(word)
     return quote(obj["status"], f"status.{field.path} is {shown}")

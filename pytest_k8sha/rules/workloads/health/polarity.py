@@ -32,6 +32,9 @@ _NORMALLY_FALSE = re.compile(
     r"(?!Not?[A-Z]).*(Stalled|Degraded|Fail(ed|ure|ing)|Error(s|ed)?|Pressure|Unavailable|Unhealthy|Problem|Deadlock)"
     r"|.*(Not|Partially)(Ready|Available|Healthy)|(Invalid|Failed|Corrupt).*|Frequent.*Restart|Read[oO]nlyFilesystem"
     r"|Conflicted|Dangling|Fallback|Orphan"
+    # Expired alone is the normal end of a node or a backup, and ScaledDown is intended.
+    r"|(?!.*Not?[A-Z])(.*(Lost|Unreachable|Corrupted|SplitBrain|BackOff)|.*(Cert|Licen[cs]e|Credential|Token).*Expired)"
+    r"|NoQuorum|Down|Offline"
 )
 _FAILURE = re.compile(
     r"Fail(?!over|edOver|ingOver)|\bfailed|Err(or|[A-Z])|Invalid|DeadlineExceeded|(Rollout|Upgrade)Aborted"

@@ -231,3 +231,27 @@ def test_a_namespace_pattern_needs_velero_1_18(namespaces, tag, verdict, state):
     assert finding_of(check_scope, objects).verdict == verdict
     assert answer_for(objects).state is state
     assert bool(omissions) is (verdict == "failed")
+
+
+@pytest.mark.parametrize(
+    ("spec", "status", "verdict"),
+    [
+        ({}, {"expiration": ago(HOUR)}, "failed"),
+        ({}, {"progress": {"itemsBackedUp": 0}}, "failed"),
+        ({}, {"startTimestamp": ago(8 * DAY)}, "failed"),
+        ({}, {"progress": {}}, "not evaluated"),
+        ({"includedNamespaces": ["blog"]}, {}, "not evaluated"),
+        ({"excludedNamespaces": ["sh*"]}, {}, "not evaluated"),
+        ({}, {"expiration": ago(-DAY), "progress": {"itemsBackedUp": 7}}, "passed"),
+        ({}, {"startTimestamp": None}, "passed"),
+        ({"includedNamespaces": [placeholder("a")]}, {"expiration": placeholder("b")}, "passed"),
+    ],
+)
+def test_a_completed_backup_counts_only_if_it_can_restore_recent_data(spec, status, verdict):
+    completed = {**backup(2 * HOUR), "spec": spec}
+    completed["status"].update(status)
+    objects = [*velero(None, 3 * HOUR), completed]
+
+    states = {"failed": State.INACTIVE, "not evaluated": State.UNKNOWN, "passed": State.COVERED}
+    assert finding_of(check_last_success, objects).verdict == verdict
+    assert answer_for(objects).state is states[verdict]

@@ -225,3 +225,32 @@ def test_what_a_file_system_keeps_for_itself_is_no_part(
     (tmp_path / "shop" / "lost+found").mkdir(parents=True)
     with pytest.raises(Inconclusive):
         Folder(tmp_path).items()
+
+
+@pytest.mark.parametrize(
+    ("days", "size", "expected"),
+    [
+        (range(1, 32), 0, Verdict.FAILED),
+        (range(32), 0, Verdict.FAILED),
+        (range(5, 10), 20, Verdict.FAILED),
+        (range(5, 6), 0, Verdict.PASSED),
+        (range(1, 32), 90, Verdict.PASSED),
+    ],
+)
+def test_nearly_empty_files_do_not_count_for_the_retention(
+    days: range, size: int, expected: Verdict
+) -> None:
+    store = stock([])
+    for day in reversed(range(32)):
+        store.items.append(Item(str(day), size if day in days else 110, NOW - day * DAY))
+    assert verdict(object_store.kept, store) is expected
+
+
+@pytest.mark.parametrize(("pattern", "expected"), [("*", "a.tar"), ("*.part", "c.part")])
+def test_a_temporary_file_is_a_backup_only_if_the_plan_says_so(
+    tmp_path: Path, pattern: str, expected: str
+) -> None:
+    for name in ("a.tar", "b.tar.partial", "c.part"):
+        (tmp_path / name).write_bytes(b"x")
+    (store,) = object_store.look([ObjectStorePlan(name="s", folder=tmp_path, file=pattern)])
+    assert [item.key for item in store.items] == [expected]
