@@ -208,6 +208,7 @@ def test_files_are_replaced_in_one_place() -> None:
     """`core.files` alone names the file that takes another's place. A run's folder is no file, and a download keeps
     what it has, to go on with it."""
     users = {str(p.relative_to(PACKAGE)) for p in with_words(r"mkstemp|\.part\"")}
+    users.discard("systems/s3/checks.py")  # it only recognizes the temporary files of backup tools
     assert users == {"core/files.py", "clusters/run.py", "clusters/providers/local/download.py"}
 
 
