@@ -37,6 +37,8 @@ def marked_cases():
     sampled = sample()
     for case in CASES:
         marks = [] if case in sampled else [pytest.mark.slow]
+        if case.setup.starts_copies:  # each variation starts a control plane
+            marks.append(pytest.mark.timeout(1800))
         yield pytest.param(case, marks=marks, id=str(case))
 
 
