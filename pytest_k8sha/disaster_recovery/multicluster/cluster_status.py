@@ -10,7 +10,8 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
 from email.utils import parsedate_to_datetime
 from fractions import Fraction
 from functools import cache
@@ -166,8 +167,14 @@ def minor(version: str) -> int:
     return int(match[1]) if match else 0
 
 
-def look(cluster: Cluster, seconds: float) -> ClusterStatus:
-    """Reads a cluster's status within about ``seconds``. Read errors are recorded in the status, not raised."""
+def look(
+    cluster: Cluster, seconds: float, on_progress: Callable[[ClusterStatus], None] | None = None
+) -> ClusterStatus:
+    """Reads a cluster's status within about ``seconds``. Read errors are recorded in the status, not raised.
+
+    A response that arrives slowly can outlast its timeout. For a caller that stops waiting, ``on_progress`` gets the
+    status so far before each part, with the remaining parts as unread.
+    """
     deadline = clock.Deadline(seconds)
     status = ClusterStatus(cluster.name, cluster.state.context)
     try:
@@ -185,7 +192,12 @@ def look(cluster: Cluster, seconds: float) -> ClusterStatus:
             return status
         status.unread[IDENTITY] = str(error)  # it is reachable, and the other parts may be allowed
 
+    remaining = dict.fromkeys(_PARTS, f"timed out after {seconds:g} s")
     for name, part in _PARTS.items():
+        if on_progress:
+            on_progress(replace(deepcopy(status), unread=status.unread | remaining))
+        del remaining[name]
+
         try:
             part(cluster, deadline, status)
         except K8shaError as error:

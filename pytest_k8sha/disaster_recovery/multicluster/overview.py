@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -91,16 +91,23 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
     if timeout <= 0:
         raise UsageError("the timeout must be greater than 0", value=timeout)
 
+    incomplete: dict[str, ClusterStatus] = {}
+
+    def read(name: str) -> ClusterStatus:
+        return look(clusters[name], timeout, lambda status: incomplete.update({name: status}))
+
     deadline = clock.Deadline(timeout + GRACE)
-    answers = at_once(
-        {name: partial(look, cluster, timeout) for name, cluster in clusters.items()},
-        deadline.seconds,
-    )
+    answers = at_once({name: partial(read, name) for name in clusters}, deadline.seconds)
     statuses = []
     for name, cluster in clusters.items():
         answer = answers.get(name)
         if isinstance(answer, ClusterStatus):
             statuses.append(answer)
+            continue
+
+        if answer is None and name in incomplete:
+            # It has responded, so it is slow, not unreachable.
+            statuses.append(replace(incomplete[name], took=deadline.spent))
             continue
 
         failure = (

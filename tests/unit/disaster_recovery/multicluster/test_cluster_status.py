@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -15,10 +16,16 @@ from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.model import Impact, Run
+from pytest_k8sha.core.errors import RequestError
+from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import ClusterStatus, look
-from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import (
+    HEALTH,
+    NODES,
+    ClusterStatus,
+    look,
+)
+from pytest_k8sha.disaster_recovery.multicluster.overview import Overview, collect_status
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.failover import fleet
 from tests.beside import served
@@ -161,3 +168,28 @@ def test_a_ready_node_needs_a_recent_heartbeat_in_its_status_or_its_lease(
     fleet.ready(judge, Overview([seen(tmp_path, answers)]))
 
     assert judge.conclude()[0] == expected
+
+
+def test_a_response_that_outlasts_the_timeout_does_not_discard_what_was_read(tmp_path, monkeypatch):
+    responses = {
+        "/api/v1/namespaces/kube-system": (200, UID),
+        "/version": (200, {"gitVersion": "v1.36.3"}),
+    }
+    released = threading.Event()
+
+    def request(_method, path, **_):
+        if path not in responses:
+            released.wait(60)
+            raise RequestError("timed out")
+        return responses[path][1]
+
+    with asked(tmp_path, responses) as cluster:
+        monkeypatch.setattr(cluster.client, "request", request)
+        overview = collect_status({"east": cluster}, timeout=2)
+        released.set()
+
+    (status,) = overview.sights
+    assert status.answers
+    assert status.delay is not None
+    assert {HEALTH, NODES} <= status.unread.keys()
+    assert overview.verdict is Verdict.INCONCLUSIVE
