@@ -25,10 +25,8 @@ from pytest_k8sha.clusters.providers.twin.options import TwinOptions
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS
-from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
 from pytest_k8sha.clusters.providers.twin.store import Store
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.whatif import stripped_objects
+from pytest_k8sha.whatif import stripped_objects, unread_resources
 from pytest_k8sha.whatif.placement import Placement
 from pytest_k8sha.whatif.pod_watch import TIMEOUT
 
@@ -36,6 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.clusters.providers.base import ClusterState, Faults
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.whatif.replicas import Source
 
@@ -87,7 +86,7 @@ def start(
     resource that decides where pods go.
     """
     snapshot = source.snapshot
-    _require_resources(snapshot)
+    unread_resources.require(snapshot, _REQUIRED)
 
     options = TwinOptions().local(snapshot, rehearsal=True)
     options = options.model_copy(update={"apiserver_args": (*options.apiserver_args, _NO_EVENTS)})
@@ -143,14 +142,6 @@ def without_absent(snapshot: ClusterSnapshot) -> ClusterSnapshot:
     """Returns the snapshot without the resources that a copy for scenarios must not have."""
     emptied: dict[str, list[Object]] = {resource: [] for resource in _ABSENT}
     return replace(snapshot, objects=snapshot.objects | emptied)
-
-
-def _require_resources(snapshot: ClusterSnapshot) -> None:
-    unread = [resource for resource in _REQUIRED if resource in snapshot.unread]
-    if unread:
-        reason = snapshot.unread[unread[0]]
-        problem = f"{', '.join(unread)} could not be read ({reason})"
-        raise Inconclusive(problem, remedy=remedy_for(reason))
 
 
 def _for_scheduling(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:

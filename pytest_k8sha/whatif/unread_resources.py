@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.providers.twin.control_plane import ADMISSION_PLUGINS
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 
@@ -43,6 +44,15 @@ NEW_PODS = (
     "csinodes.storage.k8s.io",
 )
 """The resources that decide whether a new pod is admitted, is scheduled and can start."""
+
+
+def require(snapshot: ClusterSnapshot, resources: Iterable[str]) -> None:
+    """Raises `Inconclusive` if one of the resources could not be read from the cluster."""
+    unread = [resource for resource in resources if resource in snapshot.unread]
+    if unread:
+        reason = snapshot.unread[unread[0]]
+        problem = f"{', '.join(unread)} could not be read ({reason})"
+        raise Inconclusive(problem, remedy=remedy_for(reason))
 
 
 def withhold_passes(judge: Judge, snapshot: ClusterSnapshot, resources: Iterable[str]) -> None:

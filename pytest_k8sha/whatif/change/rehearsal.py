@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.rules.tenancy.network.rules import Rules
+from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import manifests, pruning, recreation, scaling, settling
@@ -62,6 +63,9 @@ def rehearse_manifests(
     earlier = base or []
 
     source = source_of(cluster)
+    # Without them, the controllers of the copy would never finish the rollout of a Deployment.
+    unread_resources.require(source, ["replicasets.apps"])
+
     originals = _originals(cluster)
     live = {key: originals.get(key, obj) for key, obj in index(source).items()}
 

@@ -8,16 +8,16 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import owner_of
-from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot, remedy_for
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.updates import rollout
+from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
     from pytest_k8sha.rules.tenancy.network.rules import Rules
     from pytest_k8sha.whatif.bare_copy import UsedCopy
     from pytest_k8sha.whatif.change.pruning import Pruning
@@ -92,9 +92,4 @@ class Rehearsal:
 
     def require(self, *resources: str) -> None:
         """Raises `Inconclusive` if one of these resources could not be read from the cluster."""
-        unread = [resource for resource in resources if resource in self.before.snapshot.unread]
-        if unread:
-            reason = self.before.snapshot.unread[unread[0]]
-            raise Inconclusive(
-                f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason)
-            )
+        unread_resources.require(self.before.snapshot, resources)

@@ -5,10 +5,12 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.suites.availability import rehearsed_changes
+from pytest_k8sha.whatif.change import rehearsal as change_rehearsal
 from pytest_k8sha.whatif.change.pruning import Pruning
 from pytest_k8sha.whatif.change.states import Rehearsal, State
 from pytest_k8sha.whatif.unread_resources import NEW_PODS, withhold_passes
@@ -53,3 +55,10 @@ def test_a_change_without_effect_passes_only_if_the_deciding_kinds_were_read(
     check(judge, Rehearsal(state, state, Pruning("", [], [])))
 
     assert judge.conclude()[0] is expected
+
+
+def test_without_replica_sets_a_change_is_inconclusive_before_a_copy_starts(monkeypatch):
+    monkeypatch.setattr(change_rehearsal, "source_of", lambda _: without("replicasets.apps"))
+
+    with pytest.raises(Inconclusive, match="replicasets"):
+        change_rehearsal.rehearse_manifests(cluster=None, rendered=[], base=None, journal=None)
