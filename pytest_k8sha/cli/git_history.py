@@ -70,7 +70,7 @@ class Repository:
             if names:
                 tags.append((names[0].removeprefix("tag: "), commit))
 
-        # The commit of a submodule is no object of this repository, but the folder around it changes with it.
+        # The commit of a submodule is not an object of this repository, but the folder around it changes with it.
         relative = [
             path.parent if (self.root / path / ".git").exists() else path
             for path in self._relative(paths)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Finding, Result
 
 OTHER_SOURCE = "other source"
-"""Stands for an inconclusive subject that is no object of the API, such as a persona or a metrics server."""
+"""Stands for an inconclusive subject that is not an object of the API, such as a persona or a metrics server."""
 _USAGE_GROUP = "metrics.k8s.io"
 _USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
 

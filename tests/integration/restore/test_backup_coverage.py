@@ -31,7 +31,7 @@ from pytest_k8sha.systems import cloudnativepg, csi_snapshots, longhorn, velero
 from pytest_k8sha.systems.velero.last_success import check_last_success
 from pytest_k8sha.systems.velero.scope import check_scope
 from tests import detection
-from tests.integration.helpers.statuses import defined, kept
+from tests.integration.helpers.statuses import defined, kept, schemaless_crd
 
 BASE = velero.SYSTEM.fixtures / "coverage.yaml"
 MUTANTS = {
@@ -39,22 +39,6 @@ MUTANTS = {
 }
 VELERO_KINDS = ("Schedule", "Backup", "BackupStorageLocation", "VolumeSnapshotLocation")
 PASSED, FAILED, SKIPPED = Verdict.PASSED, Verdict.FAILED, Verdict.NOT_EVALUATED
-
-
-def definition(group, kind):
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    plural = f"{kind.lower()}s"
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{group}"},
-        "spec": {
-            "group": group,
-            "scope": "Namespaced",
-            "names": {"kind": kind, "plural": plural},
-            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
-        },
-    }
 
 
 def days_ago(days):
@@ -71,7 +55,7 @@ class Lab:
     def kinds(self, group, *kinds):
         """Serves custom kinds for the duration of the block."""
         file = self.folder / f"{group}.yaml"
-        file.write_text("---\n".join(yaml_io.dump(definition(group, kind)) for kind in kinds))
+        file.write_text("---\n".join(yaml_io.dump(schemaless_crd(group, kind)) for kind in kinds))
         with defined(self.admin, file):
             yield
 

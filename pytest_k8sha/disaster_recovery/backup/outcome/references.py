@@ -87,7 +87,7 @@ def _missing(key: Key, needed: Iterable[Reference], target: RestoreTarget) -> di
     """Returns the problem of each object that does not satisfy its reference."""
     problems = {}
     for reference in needed:
-        # A name with a slash is no object of this namespace, and cannot be requested.
+        # A name with a slash is not an object of this namespace, and cannot be requested.
         if not reference.name or "/" in reference.name:
             continue
 
