@@ -207,30 +207,40 @@ def test_a_member_that_goes_away_leaves_the_comparison_open(
     assert isinstance(caught.value, Inconclusive)
 
 
-def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path) -> None:
+@pytest.fixture
+def disposable(tmp_path, monkeypatch):
+    """A cluster for one test. After a foreign snapshot is restored, it stays sealed and binds no volumes."""
+    with kept(tmp_path / "state", "disposable=local") as running:
+        monkeypatch.setenv("K8SHA_STATE", str(running.settings.state))
+        cluster, run = opened("disposable")
+        yield cluster
+        run.close(clean=True)
+
+
+def test_a_snapshot_of_another_cluster_is_refused(disposable: Cluster, tmp_path: Path) -> None:
     """It is told before anything is broken, and allowed when the plan says that it is meant."""
-    kept = used.create_namespace("kept")
-    canary.placed(used, kept, "web", timeout=60)
+    kept = disposable.create_namespace("kept")
+    canary.placed(disposable, kept, "web", timeout=60)
     path = tmp_path / "snapshot.db"
-    snapshot.take(used.storage, path)
+    snapshot.take(disposable.storage, path)
     place = tmp_path / "trial"
     place.mkdir(mode=0o700)
-    taken = drill.examine(used.storage.tools, path, place)
-    used.capabilities = dataclasses.replace(
-        used.capabilities, uid="11111111-2222-3333-4444-555555555555"
+    taken = drill.examine(disposable.storage.tools, path, place)
+    disposable.capabilities = dataclasses.replace(
+        disposable.capabilities, uid="11111111-2222-3333-4444-555555555555"
     )
-    namespace = used.create_namespace("drill")
+    namespace = disposable.create_namespace("drill")
     with pytest.raises(Inconclusive, match="from another cluster, so this cluster was not changed"):
-        drill.run(used, EtcdPlan(snapshot=path), namespace, tmp_path)
+        drill.run(disposable, EtcdPlan(snapshot=path), namespace, tmp_path)
     assert taken.good
-    assert used.faults.running("etcd") == (0,)
+    assert disposable.faults.running("etcd") == (0,)
     # Where it is meant it is restored: the cluster is as that one was, without what was made since. That is no fault of
     # the restore, which brings back what the snapshot holds.
-    since = used.create_namespace("since")
-    canary.placed(used, since, "web", timeout=60)
-    meant = drill.run(used, EtcdPlan(snapshot=path, foreign=True), namespace, tmp_path)
+    since = disposable.create_namespace("since")
+    canary.placed(disposable, since, "web", timeout=60)
+    meant = drill.run(disposable, EtcdPlan(snapshot=path, foreign=True), namespace, tmp_path)
     assert [bool(member.difference) for member in meant.members] == [False]
-    deployments = used.resource("apps/v1", "Deployment")
+    deployments = disposable.resource("apps/v1", "Deployment")
     assert (deployments.find("web", since), bool(deployments.find("web", kept))) == (None, True)
     assert meant.younger == [f"Deployment {since}/web"]
     judge = Judge()
@@ -238,10 +248,9 @@ def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path)
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
     for foreign, verdict in ((False, Verdict.FAILED), (True, Verdict.PASSED)):
         judge = Judge()
-        etcd.current(judge, used, taken, EtcdPlan(snapshot=path, foreign=foreign))
+        etcd.current(judge, disposable, taken, EtcdPlan(snapshot=path, foreign=foreign))
         assert judge.conclude()[0] is verdict
-    assert used.resource("v1", "Namespace").find(namespace) is None
-    used.delete_namespace(kept, wait=False)
+    assert disposable.resource("v1", "Namespace").find(namespace) is None
 
 
 def test_a_snapshot_makes_a_cluster_that_works_elsewhere(
