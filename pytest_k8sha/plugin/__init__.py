@@ -6,7 +6,8 @@ A run that names no cluster and uses no fixture of this plugin only passes throu
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import sys
+from collections.abc import Generator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,9 @@ __all__ = sorted(
 ROOT_FIXTURE = "_k8sha"
 """Every fixture of this plugin depends on it, so a test uses the plugin if this is in its fixture closure. A project's
 own fixture with the same name as one of ours, such as ``cluster``, does not depend on it."""
+
+_BLOCKS = "pytest_k8sha.core.blocks"
+"""Until this module is imported, no test has created one of our context managers."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -89,6 +93,20 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if skipped:
         config.hook.pytest_deselected(items=skipped)
         items[:] = [item for item in items if item not in skipped]
+
+
+def pytest_runtest_logstart() -> None:
+    if _BLOCKS in sys.modules:
+        sys.modules[_BLOCKS].forget()
+
+
+@pytest.hookimpl(wrapper=True, trylast=True)
+def pytest_runtest_call() -> Generator[None, None, None]:
+    """Fails a test that has created one of our context managers, and never entered it."""
+    __tracebackhide__ = True
+    yield
+    if _BLOCKS in sys.modules:
+        sys.modules[_BLOCKS].require_entered()
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -16,10 +16,10 @@ from pytest_k8sha.clusters.resilience_verbs import (
 )
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.blocks import must_enter
 from pytest_k8sha.core.errors import (
     ImpactRefused,
     Inconclusive,
-    K8shaError,
     NotEvaluated,
     UsageError,
 )
@@ -42,25 +42,6 @@ CHECK_START = 40.0
 DATABASE_START = 20.0
 """Seconds for a database to elect a primary and replicate, once its pods are ready."""
 NOT_READY = "workloads that did not become ready"
-
-
-@dataclass
-class _WithoutTraceback:
-    """Errors of a context manager show the line of the test, and no frames of `contextlib`."""
-
-    manager: AbstractContextManager[Any]
-
-    def __enter__(self) -> Any:
-        try:
-            return self.manager.__enter__()
-        except K8shaError as error:
-            raise error.with_traceback(None) from None
-
-    def __exit__(self, *exception: Any) -> None:  # noqa: PYI036 - passed on as it is
-        try:
-            self.manager.__exit__(*exception)
-        except K8shaError as error:
-            raise error.with_traceback(None) from None
 
 
 @contextmanager
@@ -128,7 +109,7 @@ class ClusterInTest:
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]:
         """Implements `Cluster.traffic`: sends requests during the block, and reports them with the test."""
-        return _WithoutTraceback(self._traffic(spec))
+        return must_enter("cluster.traffic", self._traffic(spec))
 
     @contextmanager
     def _traffic(self, spec: TrafficSpec) -> Iterator[Users]:
@@ -148,7 +129,7 @@ class ClusterInTest:
 
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]:
         """Returns a context manager that yields the fault injector. ``verb`` names the calling method in errors."""
-        return _WithoutTraceback(self._faults(verb))
+        return must_enter(f"cluster.{verb}", self._faults(verb))
 
     @contextmanager
     def _faults(self, verb: str) -> Iterator[FaultInjector]:
@@ -185,7 +166,7 @@ class ClusterInTest:
 
     def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]:
         """Implements `Cluster.break_calls`: injects faults into calls during the block, and requires an effect."""
-        return _WithoutTraceback(self._break_calls(faults, namespace))
+        return must_enter("cluster.break_calls", self._break_calls(faults, namespace))
 
     @contextmanager
     def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
@@ -210,7 +191,7 @@ class ClusterInTest:
 
     def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
         """Implements `Cluster.observe_calls`. The set that it yields is filled when the block ends."""
-        return _WithoutTraceback(self._observe_calls(namespace))
+        return must_enter("cluster.observe_calls", self._observe_calls(namespace))
 
     @contextmanager
     def _observe_calls(self, namespace: str) -> Iterator[set[str]]:

@@ -1,0 +1,89 @@
+"""Context managers that a test must enter.
+
+``cluster.cluster_lost()`` without ``with`` does nothing, and the test would pass without its fault. So each such
+context manager is noted when it is created, and the plugin fails a test that has left one unused.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+from pytest_k8sha.core.errors import K8shaError, UsageError
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+    from types import TracebackType
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+_T = TypeVar("_T")
+
+# This belongs to the process, since a test can create a probe without any fixture, and in any thread.
+_not_entered: dict[object, str] = {}
+
+
+def must_enter(call: str, manager: AbstractContextManager[_T]) -> AbstractContextManager[_T]:
+    """Wraps a context manager, so that the running test fails unless it enters it. ``call`` names the function that
+    the test called, such as ``cluster.traffic``."""
+    block = _Block(call, manager)
+    note_created(block, call)
+    return block
+
+
+def note_created(manager: object, call: str) -> None:
+    """Like `must_enter`, for a class whose own ``__enter__`` calls `note_entered`."""
+    _not_entered[manager] = call
+
+
+def note_entered(manager: object) -> None:
+    _not_entered.pop(manager, None)
+
+
+def forget() -> None:
+    """Forgets the context managers of earlier tests."""
+    _not_entered.clear()
+
+
+def require_entered() -> None:
+    """Raises `UsageError` if a context manager was created and never entered."""
+    calls = [f"{call}(…)" for call in dict.fromkeys(_not_entered.values())]
+    forget()
+    if calls:
+        raise UsageError(
+            f"{' and '.join(calls)} had no effect without a with statement",
+            remedy=f"write `with {', '.join(calls)}:`",
+        )
+
+
+class _Block(Generic[_T]):
+    """Its errors show the line of the test, and no frames of `contextlib`."""
+
+    def __init__(self, call: str, manager: AbstractContextManager[_T]) -> None:
+        self._call = call
+        self._manager = manager
+        self._was_entered = False
+
+    def __enter__(self) -> _T:
+        if self._was_entered:
+            raise UsageError(
+                f"the result of {self._call}(…) can be entered only once",
+                remedy="call it again for each with statement",
+            )
+
+        self._was_entered = True
+        note_entered(self)
+        try:
+            return self._manager.__enter__()
+        except K8shaError as error:
+            raise error.with_traceback(None) from None
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        raised: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> bool | None:
+        try:
+            return self._manager.__exit__(kind, raised, traceback)
+        except (K8shaError, AssertionError) as error:
+            raise error.with_traceback(None) from None
