@@ -17,6 +17,8 @@ __version__ = "0.1.0"
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
+    from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
+    from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
@@ -45,6 +47,8 @@ if TYPE_CHECKING:
 _EXPORTS = {
     "Cluster": "clusters.cluster:Cluster",
     "Fleet": "clusters.fleet:Fleet",
+    "Response": "clusters.verbs.http_messages:Response",
+    "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",

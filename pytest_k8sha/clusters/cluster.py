@@ -18,6 +18,7 @@ from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.kube.retries import Retries
 from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
+from pytest_k8sha.clusters.service_verbs import ServiceVerbs
 from pytest_k8sha.clusters.setup_verbs import SetupVerbs
 from pytest_k8sha.clusters.usage.source import TWIN_FILE, UsageSource
 from pytest_k8sha.clusters.verbs.images import replaced
@@ -53,7 +54,7 @@ NAMESPACE_DEADLINE = 120.0
 namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
-class Cluster(ResilienceVerbs, SetupVerbs):
+class Cluster(ResilienceVerbs, SetupVerbs, ServiceVerbs):
     """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
 
         def test_shop_starts(cluster):
@@ -462,16 +463,16 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         eventually(served, what="the new kinds are served", timeout=timeout)
 
     def create_namespace(
-        self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None
+        self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None, *, name: str = ""
     ) -> str:
         """Creates a namespace for the run, waits until pods can be created in it, and returns its name::
 
             staging = cluster.create_namespace("staging", labels={"team": "shop"})
             cluster.apply("shop.yaml", staging)
 
-        The name is ``prefix`` with a random suffix.
+        Unless ``name`` is given, the name is ``prefix`` with a random suffix.
         """
-        name = nonce(prefix)
+        name = name or nonce(prefix)
         body = {"metadata": {"name": name, "labels": dict(labels or {})}}
         self.resource("v1", "Namespace").create(body)
         self.await_namespace(name)

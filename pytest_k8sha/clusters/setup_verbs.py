@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
-from functools import cache
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
@@ -14,7 +14,13 @@ from filelock import FileLock, Timeout
 from pytest_k8sha.clusters.providers.base import ClusterState, Provider, SupportsConnect
 from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core import files
-from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, Inconclusive, UsageError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    EnvironmentFailure,
+    ImpactRefused,
+    Inconclusive,
+    UsageError,
+)
 from pytest_k8sha.core.model import Impact
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -30,13 +36,15 @@ class SetupVerbs(Verbs):
 
     state: ClusterState
     provider: Provider
+    _fleet: Sequence[SetupVerbs] = ()
+    """All clusters of the run, if tests use this one."""
 
     if TYPE_CHECKING:
 
         @property
         def private(self) -> Path: ...
 
-        def create_namespace(self, prefix: str = ...) -> str: ...
+        def create_namespace(self, prefix: str = ..., *, name: str = ...) -> str: ...
 
     def once(self, name: str, setup: Callable[[], T]) -> T:
         """Calls ``setup`` once per run on this cluster, and returns its result in every xdist worker::
@@ -47,8 +55,8 @@ class SetupVerbs(Verbs):
 
             shop_namespace = cluster.once("shop", install)
 
-        The result is passed as JSON. Inside ``setup``, the default namespace lasts until the run ends. If ``setup``
-        failed, later calls raise `Inconclusive`.
+        The result is passed as JSON. Inside ``setup``, the default namespace lasts until the run ends, and has the
+        same name on all clusters. If ``setup`` failed, later calls raise `Inconclusive`.
         """
         path = self.private / f"once-{self.name}-{sha256(name.encode()).hexdigest()[:16]}.json"
         try:
@@ -73,12 +81,15 @@ class SetupVerbs(Verbs):
 
     def _set_up(self, name: str, setup: Callable[[], Any]) -> str:
         """Calls ``setup`` with a shared namespace as the default, and returns its result as JSON."""
-        outer = self.test_namespace
-        self.test_namespace = cache(lambda: self.create_namespace("k8sha-shared"))
+        outer = {cluster: cluster.test_namespace for cluster in (self, *self._fleet)}
+        for cluster in outer:
+            cluster.test_namespace = cache(partial(_shared_namespace, cluster, name))
+
         try:
             result = setup()
         finally:
-            self.test_namespace = outer
+            for cluster, test_namespace in outer.items():
+                cluster.test_namespace = test_namespace
 
         try:
             return json.dumps({"result": result})
@@ -140,3 +151,14 @@ class SetupVerbs(Verbs):
 
         first, second = (cluster.client.resource("v1", "Node").list() for cluster in (self, other))
         cast("SupportsConnect", self.provider).connect(self.state, first, second)
+
+
+def _shared_namespace(cluster: SetupVerbs, setup_name: str) -> str:
+    """Creates the namespace of a call of `once`. Each worker derives the same name, for each cluster."""
+    digest = sha256(f"{cluster.guard.run.id}/{setup_name}".encode()).hexdigest()
+    name = f"k8sha-shared-{digest[:10]}"
+
+    # The same set-up of another cluster may have used this one too.
+    with ApiError.suppress(409):
+        cluster.create_namespace(name=name)
+    return name

@@ -30,13 +30,20 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
-def fresh_namespace(session: Session, cluster: Cluster, item: Any) -> Iterator[str]:
+def fresh_namespace(session: Session, cluster: Cluster, item: Any, name: str = "") -> Iterator[str]:
     """Yields a namespace for one test. Raises `NotEvaluated` if the impact ceiling does not allow one."""
     if cluster.ceiling < Impact.EXERCISE:
         problem = f"needs a namespace of its own, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
         raise NotEvaluated(problem)
 
-    name = cluster.create_namespace("k8sha-test")
+    try:
+        name = cluster.create_namespace("k8sha-test", name=name)
+    except ApiError as error:
+        if error.status != 409:
+            raise
+        # The fleet has this cluster under two names, whose objects must stay apart.
+        name = cluster.create_namespace("k8sha-test")
+
     case = case_of(item) if item else None
     if case and case.cluster in {"", cluster.name}:
         case.namespaces.append(name)

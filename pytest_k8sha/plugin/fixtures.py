@@ -195,8 +195,10 @@ def namespace(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest)
             assert not cluster.resource("v1", "Pod").list(namespace)
     """
     from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
+    from pytest_k8sha.plugin.test_namespaces import KEY
 
-    yield from fresh_namespace(_k8sha, cluster, request.node)
+    name = request.config.stash[KEY].name_for(request.node)
+    yield from fresh_namespace(_k8sha, cluster, request.node, name)
 
 
 @pytest.fixture(scope="session")

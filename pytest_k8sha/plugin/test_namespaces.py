@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Generator
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import nonce
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.running_test import ClusterInTest
 
@@ -32,6 +34,10 @@ class TestNamespaces:
         self.session = session
         self._item: Any = None
         self._fixture_requests: list[pytest.FixtureRequest] = []
+        self._clusters: list[Cluster] = []
+        self._names: dict[pytest.Item | pytest.FixtureRequest, str] = {}
+        self._addresses: dict[tuple[int, str, int], str] = {}
+        """By fixture request, uid of the Service, and port."""
         self._created: dict[tuple[int, str], str] = {}
         self._traffic: list[Traffic] = []
         self._fixture_forwards: list[tuple[str | None, ClusterInTest, Object]] = []
@@ -48,6 +54,26 @@ class TestNamespaces:
         cluster.await_applied = test.await_applied
         cluster.await_before_forward = test.await_before_forward
         cluster.node_images.progress = self.session.progress.say
+
+        self._clusters.append(cluster)
+        cluster._fleet = self._clusters  # noqa: SLF001 - no part of the API
+        cluster._expose = partial(self._expose, cluster)  # noqa: SLF001 - no part of the API
+
+    def _expose(self, cluster: Cluster, service: Object, port: int | str) -> str:
+        """Implements `Cluster.address`. The address lasts as long as the default namespace."""
+        from pytest_k8sha.faults.service_tests.service_address import ServiceAddress
+
+        __tracebackhide__ = True
+        request = self.current_request()
+        address = ServiceAddress(cluster, service, port)
+
+        key = (id(request), service["metadata"]["uid"], address.entry["port"])
+        if key not in self._addresses:
+            stack = ExitStack()
+            self._addresses[key] = stack.enter_context(address.exposed())
+            stack.callback(self._addresses.pop, key, None)
+            request.addfinalizer(stack.close)
+        return self._addresses[key]
 
     def _note(self, test: ClusterInTest, namespace: str) -> None:
         """Notes a namespace for the test, and for a wider-scoped fixture that is being set up, until its teardown."""
@@ -99,6 +125,14 @@ class TestNamespaces:
         with self._lock:  # async tests call cluster methods from several threads
             return self._of(cluster)
 
+    def name_for(self, owner: pytest.Item | pytest.FixtureRequest) -> str:
+        """Returns the name that the namespace of a test, or of a wider-scoped fixture, has on every cluster."""
+        if owner not in self._names:
+            self._names[owner] = nonce("k8sha-test")
+            # A test that runs again needs a new name, since its last namespace may still be terminating.
+            owner.addfinalizer(partial(self._names.pop, owner))
+        return self._names[owner]
+
     def test_folder(self) -> Path:
         """Returns the folder of the running test's file, or else the rootdir."""
         return Path(self._item.path.parent) if self._item else self.session.config.rootpath
@@ -127,7 +161,8 @@ class TestNamespaces:
         if key not in self._created:
             from pytest_k8sha.plugin.fixture_helpers import fresh_namespace
 
-            lifecycle = fresh_namespace(self.session, cluster, self._item)
+            name = self.name_for(request if self._fixture_requests else self._item)
+            lifecycle = fresh_namespace(self.session, cluster, self._item, name)
             self._created[key] = next(lifecycle)
             request.addfinalizer(partial(self._end, key, lifecycle))
         return self._created[key]

@@ -25,6 +25,8 @@ PUBLIC = [
     "Persona",
     "Release",
     "ReleaseFailed",
+    "RequestFailed",
+    "Response",
     "Severity",
     "Target",
     "Tenant",

@@ -18,6 +18,11 @@ DATA, ERRORS = 0, 1
 """The kinds of data received: bytes from the pod, or the kubelet's error for a stream that failed."""
 
 
+def is_refusal(error: bytes) -> bool:
+    """Whether a stream failed because nothing listens on the pod's port. The kubelet sends only a text, no code."""
+    return b"connection refused" in error.lower()
+
+
 class Forward:
     """One port-forward connection with ``lanes`` streams. Use it as a context manager, from one thread at a time.
 
@@ -43,6 +48,10 @@ class Forward:
 
     def close(self) -> None:
         self._socket.close()
+
+    def abort(self) -> None:
+        """Closes the connection without waiting for the server to confirm it."""
+        self._socket.close(timeout=0)
 
     def fileno(self) -> int:
         """Returns the file descriptor to wait on once `read` returns nothing."""

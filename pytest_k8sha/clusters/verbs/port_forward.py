@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Self
 
-from pytest_k8sha.clusters.kube.forward import ERRORS, Forward
+from pytest_k8sha.clusters.kube.forward import ERRORS, Forward, is_refusal
 from pytest_k8sha.core import api_only, clock, descriptors
 from pytest_k8sha.core.errors import K8shaError
 
@@ -105,7 +105,7 @@ class PortForward:
                 frames = forward.read(0.0)
                 for _, kind, data in frames:
                     if kind == ERRORS:  # after any other error the pod may have received the data
-                        return answered or b"refused" not in data or len(sent) > _REPEATABLE
+                        return answered or not is_refusal(data) or len(sent) > _REPEATABLE
                     answered = True
                     caller.sendall(data)
 

@@ -120,7 +120,7 @@ class Wait:
         if now - self._ready_since >= self.steady:
             return False
 
-        return any(_just_started_without_probe(pod) for pod in current_pods(self.client, obj))
+        return any(just_started_without_probe(pod) for pod in current_pods(self.client, obj))
 
     def _end_if_certain(self, look: Look) -> None:
         """Raises `WaitFailed` if a failure has lasted without a break for as long as its timeout."""
@@ -206,7 +206,7 @@ def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     return failures.Failure(subject, reason, message, remedy, 0.0, pod, container)
 
 
-def _just_started_without_probe(pod: Object) -> bool:
+def just_started_without_probe(pod: Object) -> bool:
     """Whether a running pod became ready only recently, and has a container without a readinessProbe."""
     status = pod.get("status") or {}
     if status.get("phase") != "Running":

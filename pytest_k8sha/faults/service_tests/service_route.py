@@ -53,6 +53,20 @@ class ServiceRoute:
     def __post_init__(self) -> None:
         self.name: str = self.service["metadata"]["name"]
         self.namespace: str = self.service["metadata"].get("namespace", "")
+        self._validate()
+
+        ports = _tcp_ports(self.service)
+        matching = [entry for entry in ports if self.port in {0, entry["port"], entry.get("name")}]
+        if not matching:
+            allowed = [str(entry["port"]) for entry in ports]
+            raise UsageError(
+                f"service {self.name} has no such TCP port", value=self.port, allowed=allowed
+            )
+
+        self.entry = matching[0]
+
+    def _validate(self) -> None:
+        """Raises `UsageError` for an object that this route cannot lead to."""
         if built_in(self.service) != "Service":
             group = "" if built_in(self.service) else f".{group_of(self.service['apiVersion'])}"
             problem = "the target of traffic must be a Service or a URL"
@@ -69,16 +83,6 @@ class ServiceRoute:
                 value=self.name,
                 remedy=remedy,
             )
-
-        ports = _tcp_ports(self.service)
-        matching = [entry for entry in ports if self.port in {0, entry["port"], entry.get("name")}]
-        if not matching:
-            allowed = [str(entry["port"]) for entry in ports]
-            raise UsageError(
-                f"service {self.name} has no such TCP port", value=self.port, allowed=allowed
-            )
-
-        self.entry = matching[0]
 
     def await_workloads(self) -> None:
         """Waits until each workload behind the Service is rolled out. Raises as `Cluster.wait`."""
@@ -106,11 +110,7 @@ class ServiceRoute:
             yield balancer
             return
 
-        nodes = [node for node in self.cluster.resource("v1", "Node").list() if entrance([node])]
-        if not nodes:
-            raise Inconclusive(f"cluster {self.cluster.name} has no ready node with an address")
-
-        node = max(nodes, key=is_control_plane)  # faults spare that node
+        node = self._entry_node()
         self.node = node["metadata"]["name"]
         with ExitStack() as stack:
             # One sender stands for many users, so it must reach every pod.
@@ -126,6 +126,14 @@ class ServiceRoute:
                 connect = tunnel_connector(self.cluster, self.node, node_port)
                 address = HOST, stack.enter_context(PortForward(connect, timeout=0.0)).port
             yield address
+
+    def _entry_node(self) -> Object:
+        """Returns the node whose node ports are used."""
+        nodes = [node for node in self.cluster.resource("v1", "Node").list() if entrance([node])]
+        if not nodes:
+            raise Inconclusive(f"cluster {self.cluster.name} has no ready node with an address")
+
+        return max(nodes, key=is_control_plane)  # faults spare that node
 
     def explain_silence(self, *, is_grpc: bool = False) -> str:
         """Returns what to check when the Service does not respond."""
@@ -159,8 +167,7 @@ class ServiceRoute:
             try:
                 yield node_port
             finally:
-                stop.set()
-                follower.join(10)
+                stop.set()  # the thread ends with its current watch, which nothing needs to wait for
 
     def _spec(self, service: Object | None) -> Object:
         """Returns the copy's spec. It selects no pods while the Service or its port is missing."""
@@ -207,7 +214,7 @@ class ServiceRoute:
                 # No Service changes while the cluster is down.
                 if spec != current or not error.retryable:
                     self.problem = (
-                        f"the traffic could not follow changes of service {self.name}: {error}"
+                        f"the node port could not follow changes of service {self.name}: {error}"
                     )
                     return
                 stop.wait(0.5)

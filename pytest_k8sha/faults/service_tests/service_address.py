@@ -1,0 +1,62 @@
+"""The address at which the pods of another cluster reach a Service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from pytest_k8sha.clusters.kube.normalize import built_in
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.faults.probes.node_ports import address_of, entrance
+from pytest_k8sha.faults.service_tests.service_route import ServiceRoute
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+class ServiceAddress(ServiceRoute):
+    """A route to one port of a Service, from the network of its nodes."""
+
+    def _validate(self) -> None:
+        if built_in(self.service) != "Service":
+            raise UsageError(
+                "only a Service has an address",
+                value=str(ObjectRef.of(self.service)),
+                remedy="name the Service in front of it: service/NAME",
+            )
+
+    @contextmanager
+    def exposed(self) -> Iterator[str]:
+        """Yields ``HOST:PORT`` of the Service's load balancer, or else of a node port."""
+        with ExitStack() as stack:
+            host, port = self._load_balancer() or self._node_port(stack)
+            is_ipv6 = ":" in host
+            yield f"[{host}]:{port}" if is_ipv6 else f"{host}:{port}"
+
+        if self.problem:
+            raise Inconclusive(self.problem)
+
+    def _load_balancer(self) -> tuple[str, int] | None:
+        service = self.service
+
+        # A cloud needs time to create a load balancer. By default, kind never creates one.
+        if service["spec"].get("type") == "LoadBalancer" and not self.cluster.state.made:
+            service = self.cluster.wait(service, ".status.loadBalancer.ingress")
+        return address_of(self.cluster, service, [], (), self.entry)
+
+    def _node_port(self, stack: ExitStack) -> tuple[str, int]:
+        """Returns the Service's own node port, or that of a copy which lasts as long as ``stack``."""
+        spec = self.service["spec"]
+        host = str(entrance([self._entry_node()]))
+
+        # With the policy Local, a node drops the connections for pods on other nodes.
+        if self.entry.get("nodePort") and spec.get("externalTrafficPolicy") != "Local":
+            return host, self.entry["nodePort"]
+
+        # The nodes of an existing cluster may be public, so only its owner decides what they expose.
+        if not (self.cluster.state.made and spec.get("selector")):
+            raise UsageError(
+                f"service {self.name} has no address outside cluster {self.cluster.name}",
+                remedy="give it the type LoadBalancer, or NodePort with externalTrafficPolicy: Cluster",
+            )
+        return host, stack.enter_context(self._copy())
