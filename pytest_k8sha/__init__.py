@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
+    from pytest_k8sha.clusters.write_verbs import Writes as Writes
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 _EXPORTS = {
     "Cluster": "clusters.cluster:Cluster",
     "Fleet": "clusters.fleet:Fleet",
+    "Writes": "clusters.write_verbs:Writes",
     "Response": "clusters.verbs.http_messages:Response",
     "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
     "Inconclusive": "core.errors:Inconclusive",

@@ -24,6 +24,7 @@ from pytest_k8sha.clusters.usage.source import TWIN_FILE, UsageSource
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
+from pytest_k8sha.clusters.write_verbs import WriteVerbs
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -54,7 +55,7 @@ NAMESPACE_DEADLINE = 120.0
 namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
-class Cluster(ResilienceVerbs, SetupVerbs, ServiceVerbs):
+class Cluster(WriteVerbs, ResilienceVerbs, SetupVerbs, ServiceVerbs):
     """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
 
         def test_shop_starts(cluster):

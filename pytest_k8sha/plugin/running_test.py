@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.write_verbs import Writes, WritesSpec
     from pytest_k8sha.faults.calls.proxy import Proxy
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
@@ -138,6 +139,19 @@ class ClusterInTest:
         self._permit(verb, Impact.DISRUPT)
         with _never_skipped(verb):
             yield WorkloadFaults(self.cluster, self.running_traffic)
+
+    def writes(self, spec: WritesSpec) -> Writes:
+        """Implements `Cluster.writes`: writes during the block, and reports the lost writes with the test."""
+        from pytest_k8sha.faults.service_tests.writes.result import MeasuredWrites
+        from pytest_k8sha.plugin.write_stores import WriteStores
+
+        stores = WriteStores(self.session, self.cluster, spec, self._namespaces_with_fixtures)
+        self._permit("writes", Impact.EXERCISE)
+
+        judge = judge_of(self._request.node)
+        return MeasuredWrites(
+            stores.opened(), judge, objective=spec.objective, rate=spec.rate, timeout=spec.timeout
+        )
 
     def proxy(self, verb: str, namespaces: Iterable[str]) -> Proxy:
         """Returns the test's proxy. It runs until the test ends, because open connections end with it."""

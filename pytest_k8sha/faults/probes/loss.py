@@ -11,7 +11,7 @@ from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.interval import Interval
@@ -32,7 +32,7 @@ class Reading:
     records: tuple[Record, ...]
 
 
-@dataclass
+@dataclass(repr=False)
 class Loss:
     """The sequence numbers of the writes, by final state. All but ``ok`` and ``recovered`` are reasons to fail.
 
@@ -80,7 +80,7 @@ class Loss:
         Lippman-Hand, JAMA 1983). None if writes were lost: then the observed rate applies."""
         if self.lost or self.corrupt:
             return None
-        return min(1.0, 3 / self.acknowledged)
+        return 3 / max(3, self.acknowledged)
 
     def rpo(self, inject: Interval) -> Interval:
         """Returns how many seconds before the fault the recovered data end.
@@ -107,6 +107,14 @@ class Loss:
         lo = max(0.0, earliest_end - lost_at[0]) if lost_at else 0.0
         hi = max(0.0, latest_end - max(intact_sent_at)) if intact_sent_at else inf
         return Interval(min(lo, hi), hi)
+
+    def __bool__(self) -> bool:
+        # With a truth value, either `assert loss` or `assert not loss` would pass after a loss.
+        raise UsageError("a Loss is neither true nor false", remedy="write `assert loss.clean`")
+
+    def __repr__(self) -> str:
+        """pytest shows this for ``assert loss.clean, loss``."""
+        return f"<{self}>"
 
     def __str__(self) -> str:
         names = (

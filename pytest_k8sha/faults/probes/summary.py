@@ -103,7 +103,7 @@ def summary(
     reached = max(ends, default=began)
 
     outcomes = {str(outcome): count for outcome, count in outage.outcomes.most_common()}
-    faults = [_fault_data(fault, began) for fault in outage.faults]
+    faults = [fault_data(fault, began) for fault in outage.faults]
     longest_first = sorted(outage.windows, key=lambda window: -window.duration.lo)
     windows = [_window_data(window, began) for window in longest_first[:WINDOWS_KEPT]]
 
@@ -122,7 +122,7 @@ def summary(
         "windows": windows,
         "windows_all": len(outage.windows),
         "figures": _figures(outage),
-        "objective": [_clause_data(judgement) for judgement in judgements],
+        "objective": [clause_data(judgement) for judgement in judgements],
         "strip": _strip(outage.samples, began, reached, 1 / probe.rate),
         "file": str(probe.path) if probe.path else "",
         "digest": probe.digest,
@@ -136,7 +136,7 @@ def _since(began: float, moment: float | None) -> float | None:
     return round(moment - began, 4)
 
 
-def _fault_data(fault: Fault, began: float) -> dict[str, Any]:
+def fault_data(fault: Fault, began: float) -> dict[str, Any]:
     return {
         "name": fault.name,
         "start": _since(began, fault.start),
@@ -170,7 +170,7 @@ def _figures(outage: Outage) -> dict[str, Any]:
     return figures
 
 
-def _clause_data(judgement: Judgement) -> dict[str, Any]:
+def clause_data(judgement: Judgement) -> dict[str, Any]:
     return {
         "text": judgement.clause.text,
         "figure": judgement.clause.figure,

@@ -212,7 +212,10 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """
     judge = about(judge, None)
     require_ledger(trial.no_ledger)
-    during_fault = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
+    during_fault = {}
+    if trial.away is not None:
+        during_fault[f"users, while {trial.first} was lost"] = trial.away
+
     if trial.given and not during_fault:
         judge.inconclusive(
             "the data", f"users could not read their data while {trial.first} was down"

@@ -391,7 +391,7 @@ def test_a_partitioned_member_must_answer_during_the_partition(
     monkeypatch.setattr(town, "failback", failback)
     square.losses["east"] = Losing(lose, restore)
     seen = scenarios.lose(square, cluster_faults.PATH)
-    assert seen.away
+    assert seen.away is not None
     assert not seen.away.altered, seen.away
     assert seen.late["east"] == 0
     assert seen.late["west"] > 0

@@ -6,9 +6,11 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import loss
 from pytest_k8sha.faults.probes.interval import Interval
@@ -148,3 +150,18 @@ def test_an_open_loss_is_not_bounded() -> None:
     loss.judged(judge, found, Interval(2.0, 2.1), 1e9)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert found.rpo(Interval(2.0, 2.25)) == Interval(0.5, float("inf"))
+
+
+def test_a_failed_assertion_shows_the_loss_and_not_the_survivors() -> None:
+    one_lost = loss.Loss(acknowledged=200, ok=list(range(1, 200)), lost=[200])
+
+    with pytest.raises(AssertionError) as failure:
+        assert one_lost.clean, one_lost
+
+    first_line = str(failure.value).splitlines()[0]
+    assert str(one_lost) in first_line
+
+
+def test_a_loss_cannot_be_asserted_by_itself() -> None:
+    with pytest.raises(UsageError):
+        bool(loss.Loss(acknowledged=1, lost=[1]))

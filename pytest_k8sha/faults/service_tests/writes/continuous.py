@@ -1,0 +1,272 @@
+"""Follows the faults of a test, and decides when and where its writes are read back.
+
+With a standby, that is just before the fault is undone: a primary that returns sends its backlog, which hides the
+loss. Without one, it is at the end of the block.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.fault_events import FaultEvent, FaultObserver, observing
+from pytest_k8sha.faults.probes.outage import Fault, span
+from pytest_k8sha.faults.service_tests.writes import verdict
+from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
+from pytest_k8sha.faults.service_tests.writes.read_back import Comparison, ReadBack
+from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
+from pytest_k8sha.faults.service_tests.writes.stream import WriteStream
+from pytest_k8sha.faults.service_tests.writes.timeline import WritesTimeline
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.probes.interval import Interval
+    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.objective import Clause
+    from pytest_k8sha.faults.probes.writes import Record
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+HISTORY = 1.0
+"""The seconds of writes before the block, in addition to the RPO. Only a surviving write limits the measured loss."""
+
+LONGEST_HISTORY = 30.0
+
+_NESTING = "put the fault inside the block of the writes: `with writes, cluster.pod_lost(…):`"
+
+
+@dataclass(frozen=True)
+class WritesSetup:
+    """Where and how to write. ``pods`` returns the UIDs of the test's running pods on the primary."""
+
+    primary: ClusterStore
+    standby: ClusterStore | None
+    pods: Callable[[], set[str]]
+
+
+class ContinuousWrites(FaultObserver):
+    """The writes of one ``with`` block. ``final`` is the comparison that the objective is judged on."""
+
+    def __init__(
+        self, setup: WritesSetup, ledger: Ledger, objective: Clause, rate: float, timeout: float
+    ) -> None:
+        self.primary = setup.primary
+        self.standby = setup.standby
+        self.ledger = ledger
+        self.timeline = WritesTimeline(f"writes to {self.primary.name}", rate)
+        self.final: Comparison | None = None
+
+        self._pods = setup.pods
+        self._objective = objective
+        self._timeout = timeout
+        self._calls = StoreCalls()
+        self._stream = WriteStream(ledger, self.primary, self._calls, rate, timeout)
+        self._read_back = ReadBack(ledger, self._calls, timeout)
+
+        self._faults: list[Fault] = []
+        """The faults in the primary's cluster."""
+        self._other_faults: list[Fault] = []
+        self._has_ended = False
+        self._primary_stayed_up = False
+        self._failover_error: Exception | None = None
+        self._pause: Inconclusive | None = None
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Writes during the block, and enforces the objective at its end."""
+        problem = "the test ended before the writes were read back"
+        try:
+            with self._stream.writer:
+                self._stream.await_history(min(HISTORY + self._objective.limit, LONGEST_HISTORY))
+                self._read_back.require_round_trip(self.primary)
+                pods = self._pods()
+                began = clock.now()
+                with observing(self):
+                    yield
+
+                # A rollout or a deleted pod is a fault too, although nothing announces it.
+                if not self._faults and not self.standby and pods - self._pods():
+                    self._faults.append(Fault("pods are replaced", began, clock.now(), clock.now()))
+
+            try:
+                self._conclude()
+            except (K8shaError, AssertionError) as error:
+                problem = str(error)
+                raise
+        finally:
+            self._has_ended = True
+            is_judged = bool(self.timeline.data["objective"])
+            self.timeline.end([*self._faults, *self._other_faults], "" if is_judged else problem)
+            self._calls.await_running(min(WRITE_TIMEOUT, self._timeout))
+
+    def before_fault(self, event: FaultEvent) -> None:
+        if self._failover_error:
+            raise self._failover_error
+        if self.final:
+            raise UsageError(
+                f"the writes ended when {self.final.source} took over, so they cannot measure another fault",
+                remedy="call writes again for each failover",
+            )
+        if event.cluster != self.primary.name:
+            return
+
+        if event.loses_cluster and not self.standby:
+            raise UsageError(
+                f"{event.cluster} returns with all its data, so only a standby can show which writes were lost",
+                remedy="pass standby=… to writes",
+            )
+
+        # Under an earlier fault, a correct store may refuse writes.
+        if not self._active_faults():
+            self._stream.await_next()
+        self.primary.had_fault = True
+
+    def mark(self, event: FaultEvent) -> None:
+        if event.cluster != self.primary.name:
+            self._other_faults.append(event.fault)
+            return
+
+        if not self._active_faults():
+            self._note_pause(event.fault)
+        self._faults.append(event.fault)
+
+    def before_undo(self, event: FaultEvent) -> None:
+        is_done = self.final or self._failover_error
+        if not self.standby or is_done or event.fault not in self._faults:
+            return
+
+        try:
+            self._read_standby(self.standby)
+        except Exception as error:  # noqa: BLE001 - `_conclude` raises it, so that the fault ends as usual
+            self._failover_error = error
+
+    def comparison(self) -> Comparison:
+        """Returns the final comparison, or else one with what can be read now."""
+        if self.final:
+            return self.final
+        if self._failover_error:
+            raise self._failover_error
+        if self._has_ended:
+            raise Inconclusive(f"the writes to {self.primary.name} were not read back")
+        if self.standby and not self._active_faults(self._faults):
+            raise UsageError(
+                f"{self.standby.name} shows the lost writes only while {self.primary.name} is lost",
+                remedy="read the result inside the block of the fault, or after that of the writes",
+            )
+
+        store = self.standby or self.primary
+        return self._read_back.compare(store.name, store.read)
+
+    def rpo(self, comparison: Comparison) -> Interval:
+        return verdict.rpo_of(comparison, self._faults)
+
+    def check_member(self, name: str, read: Callable[[], list[Record]]) -> None:
+        """Raises `AssertionError` unless a member catches up with the writes that have survived."""
+        survivors = self.comparison().loss.ok
+        comparison = self._read_back.compare(name, read, expected=survivors, catch_up=self._timeout)
+
+        judgements = [verdict.judge_member(comparison)]
+        self.timeline.add_judgements(judgements)
+        verdict.enforce(judgements)
+
+    def _active_faults(self, faults: list[Fault] | None = None) -> list[Fault]:
+        """Returns those of the faults that are not undone; by default of all clusters."""
+        if faults is None:
+            faults = [*self._faults, *self._other_faults]
+        return [fault for fault in faults if fault.undone is None]
+
+    def _note_pause(self, fault: Fault) -> None:
+        """Notes a pause of the writes just before a fault, in which a lagging replica may have caught up."""
+        earlier = [time for time in self._stream.acknowledgements() if time <= span(fault).hi]
+        pause = fault.start - max(earlier)
+        if pause > max(verdict.LONGEST_GAP, self._objective.limit):
+            self._pause = Inconclusive(
+                f"{self.primary.name} acknowledged no write in the last {pause:.1f} s before the fault, "
+                f"so a replication lag would not show; {self._stream.last_failure}",
+                remedy="make the writes faster, or run fewer other processes during the test",
+            )
+
+    def _read_standby(self, standby: ClusterStore) -> None:
+        """Sets `final`, if the standby takes over and the primary is down until it has been read."""
+        is_primary_up = partial(self._stream.has_written_since, clock.now())
+        refusal = self._read_back.await_writable(standby, unless=is_primary_up)
+        if refusal:
+            raise AssertionError(
+                f"{standby.name} accepted no write within {self._timeout:g} s while {self.primary.name} was lost: "
+                f"{refusal}; remedy: promote it inside the block of the fault, or raise timeout=…"
+            )
+
+        if is_primary_up():
+            self._primary_stayed_up = True
+            return
+
+        comparison = self._read_back.compare(standby.name, standby.read)
+        if not self._read_back.is_down(self.primary) or is_primary_up():
+            self._primary_stayed_up = True
+            return
+
+        # The old primary must get no new writes when it returns.
+        self._stream.writer.halt()
+        self.final = comparison
+
+    def _read_primary(self) -> Comparison:
+        primary = self.primary
+        refusal = self._read_back.await_writable(primary)
+        if not refusal:
+            return self._read_back.compare(primary.name, primary.read)
+
+        problem = f"{primary.name} accepted no write within {self._timeout:g} s after the fault: {refusal}"
+        try:
+            self._calls.call(primary.read, min(WRITE_TIMEOUT, self._timeout))
+        except StoreUnavailable as error:
+            # A database that has lost its tables says so here.
+            problem += f"; reading fails too: {error}"
+        raise AssertionError(problem)
+
+    def _conclude(self) -> None:
+        self._stream.raise_mistake()
+        self.final = comparison = self._final_comparison()
+
+        rpo = self.rpo(comparison)
+        judgements = verdict.judge_loss(self._objective, comparison, rpo)
+        has_failed = any(judgement.verdict is Verdict.FAILED for judgement in judgements)
+        if self._pause and not has_failed:
+            raise self._pause
+
+        self.timeline.add_comparison(comparison, rpo)
+        self.timeline.add_judgements(judgements)
+        verdict.enforce(judgements)
+
+        for name, read in (self.standby or self.primary).members().items():
+            self.check_member(name, read)
+
+    def _final_comparison(self) -> Comparison:
+        name = self.primary.name
+        if self._failover_error:
+            raise self._failover_error
+        if not self._faults:
+            problem = f"no fault was injected into {name} during the writes, so none could be lost"
+            raise Inconclusive(problem, remedy=_NESTING)
+        if self._active_faults(self._faults):
+            raise UsageError("the writes ended before their fault", remedy=_NESTING)
+
+        if not self.standby:
+            return self._read_primary()
+        if self.final:
+            return self.final
+
+        if self._primary_stayed_up:
+            raise Inconclusive(
+                f"writing to or reading from {name} still worked at the end of the fault, "
+                f"so {self.standby.name} does not show what a failover loses",
+                remedy="let write and read use the cluster that they are given, and use a fault that keeps "
+                "the primary down, such as cluster_lost(); for a failover within one cluster, leave out standby=",
+            )
+        raise Inconclusive(
+            f"{self.standby.name} was not read, because the fault ended with an error"
+        )

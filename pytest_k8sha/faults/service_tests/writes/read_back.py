@@ -1,0 +1,166 @@
+"""Reads the writes back, with the controls that show that the right data were read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import eventually, wait_at_most
+from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
+from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.probes.ledger import Ledger
+    from pytest_k8sha.faults.probes.loss import Loss
+    from pytest_k8sha.faults.probes.writes import Record
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+CATCH_UP = 3.0
+"""Seconds for a store that has recovered to apply the writes that it has received."""
+
+SILENCE = 0.5
+"""The least seconds without a response after which the primary counts as down."""
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """The acknowledged writes, compared with what ``source`` held at the monotonic time ``read_at``."""
+
+    source: str
+    loss: Loss
+    read_at: float
+
+    @property
+    def missing(self) -> list[int]:
+        """The sequence numbers of the writes that are lost or corrupt."""
+        return sorted([*self.loss.lost, *self.loss.corrupt])
+
+
+class ReadBack:
+    """Compares stores with a ledger that is still being written. ``timeout`` limits each wait, in seconds."""
+
+    def __init__(self, ledger: Ledger, calls: StoreCalls, timeout: float) -> None:
+        self._ledger = ledger
+        self._calls = calls
+        self._timeout = timeout
+        self._latency = 0.0
+        """The seconds that the last successful control write and its read took."""
+        self._accepted: set[int] = set()
+        """The control writes that were acknowledged during the last `await_writable`."""
+
+    def compare(
+        self,
+        source: str,
+        read: Callable[[], list[Record]],
+        *,
+        expected: Collection[int] = (),
+        catch_up: float = CATCH_UP,
+    ) -> Comparison:
+        """Looks for the ``expected`` writes, by default all that are acknowledged by now. Missing ones get
+        ``catch_up`` seconds to appear. Raises `Inconclusive` if there is no successful read."""
+        known = set(expected) or {attempt.seq for attempt in self._ledger.acknowledged()}
+        comparisons = []
+
+        def is_complete() -> bool:
+            records = self._read(source, read)
+            loss = self._ledger.with_outcomes_of(known).compare(records)
+
+            # A write that was interrupted or is in flight may be stored in part.
+            corrupt = [seq for seq in loss.corrupt if seq in known]
+            comparisons.append(Comparison(source, replace(loss, corrupt=corrupt), clock.now()))
+            return not comparisons[-1].missing
+
+        wait_at_most(is_complete, timeout=min(catch_up, self._timeout))
+        return comparisons[-1]
+
+    def require_round_trip(self, store: ClusterStore) -> None:
+        """Raises `Inconclusive` unless the store returns what it has acknowledged, before any fault."""
+        comparison = self.compare(store.name, store.read, catch_up=WRITE_TIMEOUT)
+        if not comparison.missing:
+            return
+
+        loss = comparison.loss
+        raise Inconclusive(
+            f"even before a fault, reading {store.name} does not return what was written: of "
+            f"{loss.acknowledged} acknowledged writes, {len(loss.lost)} are missing and "
+            f"{len(loss.corrupt)} have another value",
+            remedy="let write raise an error when it fails, and let read return each key and value as write got them",
+        )
+
+    def await_writable(self, store: ClusterStore, unless: Callable[[], bool] | None = None) -> str:
+        """Waits until the store acknowledges a new write and returns it, or until ``unless`` is true. Returns why it
+        acknowledged none; empty otherwise.
+
+        Raises `Inconclusive` if it acknowledges writes that cannot be read.
+        """
+        self._accepted.clear()
+
+        def is_writable() -> bool:
+            if unless and unless():
+                return True
+
+            began = clock.now()
+            self._accepted.add(self._write_control(store, min(WRITE_TIMEOUT, self._timeout)))
+            records = self._calls.call(store.read, self._timeout)
+            self._latency = clock.now() - began
+            return any(record.seq in self._accepted for record in records)
+
+        try:
+            eventually(
+                is_writable,
+                what=f"{store.name} accepts a write and returns it",
+                timeout=self._timeout,
+                describe=lambda _: "the result lacks their keys",
+            )
+        except WaitTimeout as error:
+            if not self._accepted:
+                return error.last
+
+            raise Inconclusive(
+                f"{store.name} acknowledges new writes, but reading it does not return them: {error.last}",
+                remedy="let write and read use the cluster that they are given, "
+                "and let write raise an error when it fails",
+            ) from None
+        return ""
+
+    def is_down(self, primary: ClusterStore) -> bool:
+        """Whether the primary accepts no write, and does not return those that the standby has just accepted.
+
+        Functions that ignore their cluster fail this control, because they work equally well for both.
+        """
+        timeout = max(SILENCE, 2 * self._latency)
+        try:
+            records = self._calls.call(primary.read, timeout)
+        except StoreUnavailable:
+            records = []
+        if any(record.seq in self._accepted for record in records):
+            return False
+
+        try:
+            self._write_control(primary, timeout)
+        except StoreUnavailable:
+            return True
+        return False
+
+    def _write_control(self, store: ClusterStore, timeout: float) -> int:
+        """Sends a write that only shows whether the store accepts any. The ledger does not count it."""
+        with self._ledger.write() as attempt:
+            self._calls.call(partial(store.write, attempt.seq, attempt.payload), timeout)
+        return attempt.seq
+
+    def _read(self, source: str, read: Callable[[], list[Record]]) -> list[Record]:
+        try:
+            return eventually(
+                lambda: self._calls.call(read, self._timeout),
+                what=f"{source} can be read",
+                timeout=self._timeout,
+                accept=lambda _: True,
+            )
+        except WaitTimeout as error:
+            problem = f"{source} could not be read within {self._timeout:g} s: {error.last}"
+            raise Inconclusive(problem) from None

@@ -1,0 +1,128 @@
+"""The objective of `Cluster.writes`, and whether a comparison meets it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.core import durations
+from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.objective import Clause
+from pytest_k8sha.faults.probes.outage import Fault, Judgement, span
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.service_tests.writes.read_back import Comparison
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+LONGEST_GAP = 0.5
+"""The seconds before a fault within which a write must be acknowledged. Replication catches up during a pause."""
+
+_RPO = re.compile(r"\s*(?i:rpo)\s*(?P<relation><=|<)\s*(?P<duration>.+?)\s*")
+
+
+class WriteCount(Clause):
+    """A clause that allows no write of some kind."""
+
+    @property
+    def unit(self) -> str:
+        return "writes"
+
+
+NO_LOSS = WriteCount("lost_writes", "<=", 0, "no lost write")
+NO_CORRUPTION = WriteCount("corrupt_writes", "<=", 0, "no corrupt or duplicate write")
+
+
+def parse_objective(text: str | None) -> Clause:
+    """Parses an objective such as ``rpo <= 5s``. None allows no loss. Raises `UsageError`."""
+    if text is None:
+        return NO_LOSS
+
+    match = _RPO.fullmatch(str(text))
+    limit = durations.seconds(match["duration"]) if match else None
+    if match is None or limit is None or (limit == 0 and match["relation"] == "<"):
+        raise UsageError(
+            "the objective of the writes is invalid",
+            value=text,
+            remedy='write it as "rpo <= 5s", or leave it out to allow no lost write; '
+            "downtime and recovery are objectives of cluster.traffic",
+        )
+
+    if limit == 0:
+        return NO_LOSS
+
+    relation = match["relation"]
+    return Clause("rpo", relation, limit, f"rpo {relation} {match['duration']}")
+
+
+def rpo_of(comparison: Comparison, faults: Sequence[Fault]) -> Interval:
+    """Returns the seconds of writes that were lost, from the first lost write to the fault that lost the last."""
+    if not comparison.missing:
+        return Interval.exactly(0.0)
+
+    loss = comparison.loss
+    last_lost = max(loss.attempts[seq].settled or 0.0 for seq in comparison.missing)
+    open_faults = [fault for fault in faults if fault.undone is None or fault.undone >= last_lost]
+    if not open_faults:
+        return loss.rpo(Interval.exactly(last_lost))
+
+    # An injection can take long to confirm. It had its effect soon after the last lost write.
+    injection = span(open_faults[0])
+    latest = min(injection.hi, last_lost + LONGEST_GAP)
+    return loss.rpo(Interval(injection.lo, max(injection.lo, latest)))
+
+
+def judge_loss(objective: Clause, comparison: Comparison, rpo: Interval) -> list[Judgement]:
+    """Judges the objective. No objective allows corrupt or duplicate writes, which get a judgement if there are any."""
+    loss = comparison.loss
+    value = rpo if objective.figure == "rpo" else Interval.exactly(len(loss.lost))
+    verdict = objective.judge(value)
+
+    total = f"of {loss.acknowledged} acknowledged writes"
+    reason = f"{len(loss.lost)} {total} are missing on {comparison.source}"
+    if loss.lost and rpo.bounded:
+        reason += f", an RPO of {rpo.lo:.2f} to {rpo.hi:.2f} s"
+    elif loss.lost:
+        reason += f", including the first, so the RPO is {rpo.lo:.2f} s or more"
+    judgements = [Judgement(objective, value, verdict, reason)]
+
+    altered = len({*loss.corrupt, *loss.duplicate})
+    if altered:
+        reason = (
+            f"{len(loss.corrupt)} {total} have another value on {comparison.source}, "
+            f"and {len(loss.duplicate)} are stored more than once"
+        )
+        count = Interval.exactly(altered)
+        judgements.append(Judgement(NO_CORRUPTION, count, Verdict.FAILED, reason))
+    return judgements
+
+
+def judge_member(comparison: Comparison) -> Judgement:
+    """Judges whether one member holds the writes that have survived."""
+    member = comparison.source
+    clause = WriteCount("lost_writes", "<=", 0, f"{member} has every write")
+    wrong = len({*comparison.missing, *comparison.loss.duplicate})
+    count = Interval.exactly(wrong)
+
+    reason = f"{wrong} of {comparison.loss.acknowledged} writes are missing or altered on {member}"
+    return Judgement(clause, count, clause.judge(count), reason)
+
+
+def enforce(judgements: Sequence[Judgement]) -> None:
+    """Raises `AssertionError` if a clause is not met, and `Inconclusive` if its measurement does not decide it."""
+    failures = [
+        f"{judgement.reason} (objective: {judgement.clause})"
+        for judgement in judgements
+        if judgement.verdict is Verdict.FAILED
+    ]
+    if failures:
+        raise AssertionError("\n".join(failures))
+
+    for judgement in judgements:
+        if judgement.verdict is not Verdict.PASSED:
+            remedy = "raise rate=…" if judgement.value.bounded else "write longer before the fault"
+            problem = f"{judgement.reason}, which may or may not meet {judgement.clause}"
+            raise Inconclusive(problem, remedy=remedy)
