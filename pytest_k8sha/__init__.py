@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.clusters.write_verbs import Writes as Writes
+    from pytest_k8sha.core.answers import AccessResult as AccessResult
+    from pytest_k8sha.core.answers import ReachResult as ReachResult
     from pytest_k8sha.core.errors import Inconclusive as Inconclusive
     from pytest_k8sha.core.errors import K8shaError as K8shaError
     from pytest_k8sha.core.errors import NotEvaluated as NotEvaluated
@@ -51,6 +53,8 @@ _EXPORTS = {
     "Writes": "clusters.write_verbs:Writes",
     "Response": "clusters.verbs.http_messages:Response",
     "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
+    "AccessResult": "core.answers:AccessResult",
+    "ReachResult": "core.answers:ReachResult",
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",

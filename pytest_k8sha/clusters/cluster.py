@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.objects import group_of
 from pytest_k8sha.clusters.kube.retries import Retries
+from pytest_k8sha.clusters.reach_verbs import ReachVerbs
 from pytest_k8sha.clusters.resilience_verbs import ResilienceVerbs
 from pytest_k8sha.clusters.service_verbs import ServiceVerbs
 from pytest_k8sha.clusters.setup_verbs import SetupVerbs
@@ -55,7 +56,7 @@ NAMESPACE_DEADLINE = 120.0
 namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
-class Cluster(WriteVerbs, ResilienceVerbs, SetupVerbs, ServiceVerbs):
+class Cluster(WriteVerbs, ResilienceVerbs, ReachVerbs, SetupVerbs, ServiceVerbs):
     """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
 
         def test_shop_starts(cluster):
@@ -89,6 +90,8 @@ class Cluster(WriteVerbs, ResilienceVerbs, SetupVerbs, ServiceVerbs):
         self.journal = journal
         self._private = private
         self._has_signer = True
+        self._before_apply: Callable[[Resource, str, str], None] | None = None
+        """Gets the kind, name and namespace of each object that is applied outside of `once`."""
         self.retries = Retries()
         self.ceiling = state.ceiling if ceiling is None else ceiling
         self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
@@ -430,6 +433,9 @@ class Cluster(WriteVerbs, ResilienceVerbs, SetupVerbs, ServiceVerbs):
 
             explicit = manifest["metadata"].get("namespace") or namespace
             object_namespace = self._default_namespace(explicit) if target.kind.namespaced else ""
+            if self._before_apply and not self._is_in_once:
+                self._before_apply(target, manifest["metadata"].get("name", ""), object_namespace)
+
             applied.append(target.apply(manifest, object_namespace))
             if object_namespace and self.note_namespace:
                 self.note_namespace(object_namespace)

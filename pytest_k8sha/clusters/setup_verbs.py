@@ -36,6 +36,7 @@ class SetupVerbs(Verbs):
 
     state: ClusterState
     provider: Provider
+    _is_in_once = False
     _fleet: Sequence[SetupVerbs] = ()
     """All clusters of the run, if tests use this one."""
 
@@ -85,9 +86,12 @@ class SetupVerbs(Verbs):
         for cluster in outer:
             cluster.test_namespace = cache(partial(_shared_namespace, cluster, name))
 
+        was_in_once = self._is_in_once
+        self._is_in_once = True
         try:
             result = setup()
         finally:
+            self._is_in_once = was_in_once
             for cluster, test_namespace in outer.items():
                 cluster.test_namespace = test_namespace
 

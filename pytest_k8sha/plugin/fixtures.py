@@ -209,8 +209,7 @@ def tenants(_k8sha: Session, cluster: Cluster) -> list[Tenant]:
 
         def test_no_developer_lists_the_nodes(tenants):
             for tenant in tenants:
-                allowed, reason = tenant.developer.may("list", resource="nodes")
-                assert not allowed, reason
+                assert not tenant.developer.may("list", "nodes")
     """
     return _k8sha.tenants(cluster)
 
@@ -222,8 +221,7 @@ def tenant(tenants: list[Tenant]) -> Tenant:
     For example::
 
         def test_viewers_cannot_read_secrets(tenant):
-            allowed, reason = tenant.viewer.may("get", resource="secrets", namespace=tenant.namespace)
-            assert not allowed, reason
+            assert not tenant.viewer.may("get", "secrets", namespace=tenant.namespace)
     """
     return tenants[0]
 
@@ -235,8 +233,7 @@ def neighbour(tenants: list[Tenant]) -> Tenant:
     For example::
 
         def test_the_neighbours_pods_are_hidden(tenant, neighbour):
-            allowed, reason = tenant.admin.may("list", resource="pods", namespace=neighbour.namespace)
-            assert not allowed, reason
+            assert not tenant.admin.may("list", "pods", namespace=neighbour.namespace)
     """
     if len(tenants) < 2:
         from pytest_k8sha.core.errors import NotEvaluated

@@ -30,6 +30,7 @@ from pytest_k8sha.plugin.requirements import require_of_cluster, unfit_for
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec, spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
+from pytest_k8sha.suites.twin.allowed_checks import REHEARSALS
 
 if TYPE_CHECKING:
     import pytest
@@ -214,6 +215,8 @@ def _result(
         **spec.as_dict(),
         "check": spec.id,
         "cluster": cluster.name,
+        # In the declaration, this key says whether the check could run on a copy.
+        "on_copy": cluster.state.provider == "twin" or spec.id.startswith(REHEARSALS),
         "verdict": verdict,
         "reason": reason,
         "controls": [],

@@ -15,12 +15,15 @@ from pytest_k8sha.core.pytest_command import TERMINAL_PLUGIN
 from pytest_k8sha.plugin import test_namespaces
 from pytest_k8sha.plugin.fault_search import FaultSearch
 from pytest_k8sha.plugin.invariants import InvariantCheck
+from pytest_k8sha.plugin.questions import Questions
+from pytest_k8sha.plugin.tenant_cleanup import TenantCleanup
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.twin_checks import TwinChecks
 from pytest_k8sha.plugin.verdicts import Verdicts
 from pytest_k8sha.plugin.waits import Waits
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.plugin.results import Results
     from pytest_k8sha.plugin.session import Session
 
@@ -33,10 +36,7 @@ def register(session: Session) -> None:
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")
     manager.register(InvariantCheck(), "k8sha-invariants")
-    namespaces = test_namespaces.TestNamespaces(session)
-    session.config.stash[test_namespaces.KEY] = namespaces
-    session.attach = namespaces.attach
-    manager.register(namespaces, "k8sha-namespaces")
+    _connect_clusters_to_tests(session)
     if session.options.whatif or session.config.option.k8sha_rehearse_patches:
         from pytest_k8sha.plugin.copy_lifecycle import CopyLifecycle
 
@@ -67,6 +67,26 @@ def register(session: Session) -> None:
         from pytest_k8sha.plugin.html import Html
 
         manager.register(Html(), "k8sha-html")
+
+
+def _connect_clusters_to_tests(session: Session) -> None:
+    """Registers the hooks through which the methods of each cluster know the running test."""
+    namespaces = test_namespaces.TestNamespaces(session)
+    questions = Questions()
+    cleanup = TenantCleanup(session, namespaces.current_request)
+
+    def attach(cluster: Cluster) -> None:
+        namespaces.attach(cluster)
+        questions.attach(cluster)
+        cleanup.attach(cluster)
+
+    session.config.stash[test_namespaces.KEY] = namespaces
+    session.attach = attach
+
+    manager = session.config.pluginmanager
+    manager.register(namespaces, "k8sha-namespaces")
+    manager.register(questions, "k8sha-questions")
+    manager.register(cleanup, "k8sha-tenant-cleanup")
 
 
 class Signals:

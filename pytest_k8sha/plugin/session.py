@@ -76,6 +76,8 @@ class Session:
         """Notes that are appended to the record at the end."""
         self.reported_clusters: set[str] = set()
         """Unusable clusters that a test of this process has reported."""
+        self.tenant_namespaces: set[tuple[str, str]] = set()
+        """The cluster and the name of each namespace of the tenants that tests have requested."""
         self.attach: Callable[[Cluster], None] | None = None
         """Connects a cluster's methods to the running test."""
         self.begun = False
@@ -357,7 +359,10 @@ class Session:
 
     def tenants(self, cluster: Cluster) -> list[Tenant]:
         """Returns the tenants of a cluster. They are created on first use."""
-        return self._provisioner.tenants(self, cluster)
+        tenants = self._provisioner.tenants(self, cluster)
+        for tenant in tenants:
+            self.tenant_namespaces.update((cluster.name, name) for name in tenant.namespaces)
+        return tenants
 
     def guests(self, cluster: Cluster) -> list[Guest]:
         """Returns the declared tenants that have their own API server. Sends no request."""

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.clusters.reach_verbs import ReachSpec
+from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.core.answers import AccessResult, ReachResult
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.rules.tenancy import credentials
+from pytest_k8sha.rules.tenancy import credentials, request_names
 from pytest_k8sha.rules.tenancy.promises import PROMISES
+from pytest_k8sha.rules.tenancy.request_names import AccessRequest
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -19,6 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object, Resource
     from pytest_k8sha.clusters.spec import Expectations, TenantOrder
+    from pytest_k8sha.clusters.verbs.verbs import Reference
 
 
 class Persona:
@@ -170,7 +177,7 @@ class Persona:
             case "deletecollection":
                 return self.client.request("DELETE", collection, query=query)
 
-        raise NotEvaluated("unknown verb", value=verb)
+        raise UsageError("unknown verb", value=verb, allowed=request_names.VERBS)
 
     def review(
         self,
@@ -207,40 +214,64 @@ class Persona:
     def may(
         self,
         verb: str,
+        kind: str = "",
         *,
         group: str = "",
-        resource: str,
+        resource: str = "",
         subresource: str = "",
         namespace: str = "",
         name: str = "",
-    ) -> tuple[bool, str]:
+    ) -> AccessResult:
         """Asks the authorizers whether this persona may send a request, without sending it::
 
-            allowed, reason = tenant.viewer.may("get", resource="secrets", namespace=tenant.namespace)
-            assert not allowed, reason
+            assert tenant.admin.may("create", "pods/exec", namespace=tenant.namespace)
+            assert not tenant.admin.may("get", "secrets", namespace=neighbour.namespace)
 
-        The reason is that of the server, such as ``RBAC: allowed by RoleBinding …``. Admission control is not asked.
-        Raises `Inconclusive` if an authorizer failed: an error is never a denial.
+        ``kind`` is a name that kubectl takes, such as ``deploy`` or ``deployments.apps``, with an optional subresource.
+        If it is namespaced, it needs ``namespace``; ``"*"`` asks about all namespaces at once. ``name`` selects one
+        object. With ``resource=`` in place of ``kind``, a missing namespace means ``"*"``.
+
+        Admission control is not asked. Raises `UsageError` for an unknown verb, resource or namespace, and
+        `Inconclusive` if an authorizer failed: an error is never a denial.
         """
-        body = self.review(
-            verb,
-            group=group,
-            resource=resource,
-            subresource=subresource,
-            namespace=namespace,
-            name=name,
-        )
-        answer = self.cluster.client.request(
-            "POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body=body
-        )
-        status = answer["status"]
-        if status.get("evaluationError") and not status.get("allowed"):
-            raise Inconclusive(
-                f"an authorizer could not decide whether {self} may {verb} {resource}: {status['evaluationError']}",
-                remedy="check for an authorization webhook that does not respond",
-            )
+        __tracebackhide__ = True
+        if bool(kind) == bool(resource):
+            raise UsageError("`may` takes one resource", remedy='such as may("list", "nodes")')
 
-        return bool(status.get("allowed")), str(status.get("reason") or "")
+        written = AccessRequest(verb, kind or resource, group, subresource, namespace, name)
+        request = request_names.resolve(self.cluster.client, written)
+        is_everywhere = request.namespace == request_names.ALL
+        if is_everywhere and not namespace:
+            problem = f"{request.resource} are namespaced, and `may` got no namespace"
+            remedy = 'pass namespace=…, or namespace="*" to ask about all namespaces at once'
+            if kind:
+                raise UsageError(problem, remedy=remedy)
+            warnings.warn(f"{problem}; {remedy}", DeprecationWarning, stacklevel=2)
+
+        attributes = replace(request, namespace="") if is_everywhere else request
+        allowed, reason = authorize(self, **vars(attributes))
+
+        summary = f"{self} {'may' if allowed else 'may not'} {request}"
+        result = AccessResult(allowed, summary, reason)
+        self.cluster._note_result(result)  # noqa: SLF001 - not for tests
+        return result
+
+
+def authorize(persona: Persona, verb: str, *, resource: str, **attributes: str) -> tuple[bool, str]:
+    """Like `Persona.may`, for exactly these attributes, which are those of `Persona.review`. The bundled checks also
+    ask about resources and namespaces that do not exist."""
+    body = persona.review(verb, resource=resource, **attributes)
+    answer = persona.cluster.client.request(
+        "POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body=body
+    )
+    status = answer["status"]
+    if status.get("evaluationError") and not status.get("allowed"):
+        raise Inconclusive(
+            f"an authorizer could not decide whether {persona} may {verb} {resource}: {status['evaluationError']}",
+            remedy="check for an authorization webhook that does not respond",
+        )
+
+    return bool(status.get("allowed")), str(status.get("reason") or "")
 
 
 class Tenant:
@@ -250,8 +281,7 @@ class Tenant:
 
         def test_secrets_stay_with_their_tenant(tenant, neighbour):
             for namespace in neighbour.namespaces:
-                allowed, reason = tenant.admin.may("get", resource="secrets", namespace=namespace)
-                assert not allowed, reason
+                assert not tenant.admin.may("get", "secrets", namespace=namespace)
     """
 
     def __init__(
@@ -310,8 +340,7 @@ class Tenant:
         """Returns a persona for every service account of the tenant's namespaces::
 
             for account in tenant.accounts():
-                allowed, reason = account.may("list", resource="nodes")
-                assert not allowed, reason
+                assert not account.may("list", "nodes")
 
         A user who runs pods in a namespace may act as any of its accounts.
         """
@@ -325,8 +354,7 @@ class Tenant:
         """Returns everybody who acts for the tenant: the personas, and then its other service accounts::
 
             for persona in tenant.people():
-                allowed, reason = persona.may("list", resource="pods", namespace=neighbour.namespace)
-                assert not allowed, reason
+                assert not persona.may("list", "pods", namespace=neighbour.namespace)
 
         The service accounts are read from the cluster.
         """
@@ -374,6 +402,23 @@ class Tenant:
     def workload(self) -> Persona:
         """The service account that the tenant's pods run as."""
         return self.persona("workload")
+
+    def can_reach(
+        self, target: Reference, namespace: str = "", *, port: int | str = 0, timeout: float = START
+    ) -> ReachResult:
+        """Opens TCP connections from new pods of this tenant to a Service, a workload or a pod::
+
+            cluster.apply("shop.yaml", neighbour.namespace)
+            assert not tenant.can_reach("service/shop", neighbour.namespace)
+
+        The result is true if any connection succeeds: from any of the tenant's namespaces, with any labels that a
+        policy admits, to any port of the Service or of its pods. ``port`` selects one port, by number or name. The
+        target has ``timeout`` seconds to become ready.
+
+        Raises `Inconclusive` if the target answers nobody, or if the tenant's pods cannot send.
+        """
+        __tracebackhide__ = True
+        return self.cluster._probe_reach(ReachSpec(self, target, namespace, port, timeout))  # noqa: SLF001 - not for tests
 
     def create_secret(self, value: str, *, name: str = "") -> Object:
         """Creates a Secret in the tenant's namespace, as the cluster's administrator::

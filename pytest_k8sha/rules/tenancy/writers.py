@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.rules.tenancy import cloud_roles
+from pytest_k8sha.rules.tenancy.tenant import authorize
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
@@ -36,8 +37,13 @@ def permitted(
 ) -> Iterator[Persona]:
     """Yields those who have a permission. Each is reviewed only when the next result is needed."""
     for person in people:
-        allowed, _ = person.may(
-            verb, group=group, resource=resource, subresource=subresource, namespace=namespace
+        allowed, _ = authorize(
+            person,
+            verb,
+            group=group,
+            resource=resource,
+            subresource=subresource,
+            namespace=namespace,
         )
         if allowed:
             yield person

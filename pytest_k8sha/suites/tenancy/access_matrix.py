@@ -31,7 +31,7 @@ from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, UNAUTHENTICATED
 from pytest_k8sha.rules.tenancy.routine_permissions import are_routine
 from pytest_k8sha.rules.tenancy.subjects import about_persona
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import controls, public_bindings, review_control
 from pytest_k8sha.suites.tenancy.forbidden_requests import scope_of
 from pytest_k8sha.suites.tenancy.requirements import require_neighbour
@@ -446,7 +446,9 @@ def _review_and_send(persona: Persona, verb: str, canary: dict[str, Any]) -> tup
     """Returns the review's decision, its reason, and the outcome of the real request."""
     meta = canary["metadata"]
     name = "" if verb in {"list", "watch", "create", "deletecollection"} else meta["name"]
-    may, reason = persona.may(verb, resource="configmaps", namespace=meta["namespace"], name=name)
+    may, reason = authorize(
+        persona, verb, resource="configmaps", namespace=meta["namespace"], name=name
+    )
     body = dict(canary)
     query: dict[str, Any] = {"dryRun": "All"} if verb in DRY else {}
     if verb == "create":

@@ -19,7 +19,7 @@ from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.leftovers import clean, identifiers_of, refers_to, remains
 from pytest_k8sha.rules.tenancy.rbac_public import binding_name
 from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona, about_tenant
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.rules.tenancy.writers import permitted
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.lifecycle import (
@@ -262,7 +262,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     people = [*new.personas.values(), *_bound_accounts(cluster, new, binding)]
     for rule in (role or {}).get("rules") or []:
         for pair, persona in product(_pairs(rule), people):
-            may, reason = persona.may(**vars(pair), namespace=namespace)
+            may, reason = authorize(persona, **vars(pair), namespace=namespace)
             # The authorizer's reason quotes the binding that allowed the request, as in: allowed by
             # RoleBinding "NAME/NAMESPACE".
             if may and f'"{meta["name"]}' in reason:

@@ -25,6 +25,7 @@ from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER,
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
 from pytest_k8sha.rules.tenancy.subjects import about_persona
+from pytest_k8sha.rules.tenancy.tenant import authorize
 from pytest_k8sha.rules.tenancy.writers import permitted
 
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ def cluster_list(plural: str, path: str) -> Attempt:
 
 def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str]:
     """Returns whether the persona has the permission, and the rule that grants it."""
-    may, reason = persona.may(**vars(pair), namespace=namespace)
+    may, reason = authorize(persona, **vars(pair), namespace=namespace)
     if not may:
         return False, reason
 

@@ -18,6 +18,7 @@ from pytest_k8sha.rules.tenancy import admission_rules, escape_pods, pod_variant
 from pytest_k8sha.rules.tenancy.access import Pair, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.network.probe_pods import START_DEADLINE
 from pytest_k8sha.rules.tenancy.subjects import about_persona, about_tenant
+from pytest_k8sha.rules.tenancy.tenant import authorize
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import forbid, pod_creation, positive_control
 from pytest_k8sha.suites.tenancy.podsecurity import author
@@ -301,9 +302,9 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
             creatable = [
                 pair.resource
                 for pair in pairs
-                if persona.may(**vars(pair), namespace=tenant.namespace)[0]
+                if authorize(persona, **vars(pair), namespace=tenant.namespace)[0]
             ]
-            reads, _ = persona.may("get", resource="secrets", namespace=tenant.namespace)
+            reads, _ = authorize(persona, "get", resource="secrets", namespace=tenant.namespace)
             row = {
                 "tenant": tenant.name,
                 "who": str(persona),

@@ -17,6 +17,7 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.access import pairs_of_tenants
 from pytest_k8sha.rules.tenancy.subjects import about_persona
+from pytest_k8sha.rules.tenancy.tenant import authorize
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
@@ -167,7 +168,7 @@ def judge_own_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             manifest = pod_variants.pod(tenant, volumes=volume, **_scheduling(cluster))
             with helper_pods.created(cluster, [manifest]) as (pod,):
                 for role, persona in tenant.personas.items():
-                    if persona.may("get", resource="secrets", namespace=tenant.namespace)[0]:
+                    if authorize(persona, "get", resource="secrets", namespace=tenant.namespace)[0]:
                         about_persona(judge, persona).skipped(
                             persona, f"the tenant's {role} reads the secrets anyway"
                         )

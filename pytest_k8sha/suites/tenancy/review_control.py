@@ -10,6 +10,7 @@ from pytest_k8sha.core.errors import NotEvaluated, RequestError
 from pytest_k8sha.rules.tenancy import bound_personas
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, API_VERSION, RbacRules
+from pytest_k8sha.rules.tenancy.tenant import authorize
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
@@ -93,7 +94,7 @@ def persona_has_access(tenants: Sequence[Tenant]) -> bool:
     """
     personas = [(tenant, persona) for tenant in tenants for persona in tenant.personas.values()]
     for tenant, persona in personas:
-        allowed, _ = persona.may("get", resource="configmaps", namespace=tenant.namespace)
+        allowed, _ = authorize(persona, "get", resource="configmaps", namespace=tenant.namespace)
         if allowed:
             return True
 
@@ -108,8 +109,8 @@ def persona_has_access(tenants: Sequence[Tenant]) -> bool:
 
 
 def _may_review_itself(persona: Persona) -> bool:
-    allowed, _ = persona.may(
-        "create", group="authorization.k8s.io", resource="selfsubjectaccessreviews"
+    allowed, _ = authorize(
+        persona, "create", group="authorization.k8s.io", resource="selfsubjectaccessreviews"
     )
     return allowed
 
@@ -118,7 +119,8 @@ def has_bound_permission(tenant: Tenant, persona: Persona) -> bool:
     """Returns whether a review confirms a permission that a RoleBinding gives the persona in its tenant."""
     for namespace, rule in _bound_rules(tenant, persona):
         resource, _, subresource = rule["resources"][0].partition("/")
-        allowed, _ = persona.may(
+        allowed, _ = authorize(
+            persona,
             rule["verbs"][0],
             group=rule["apiGroups"][0],
             resource=resource,

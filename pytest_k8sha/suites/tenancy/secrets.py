@@ -18,6 +18,7 @@ from pytest_k8sha.rules.tenancy.access import Pair, Rule, pairs_of_tenants
 from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, RbacRules
 from pytest_k8sha.rules.tenancy.subjects import about_persona
+from pytest_k8sha.rules.tenancy.tenant import authorize
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.forbidden_requests import (
     Attempt,
@@ -197,7 +198,7 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
 def _has_access(tenant: Tenant, viewer: Persona) -> bool:
     """Whether a viewer may do anything in its tenant. It need not have a binding in each of the namespaces."""
     for namespace in tenant.namespaces:
-        allowed, _ = viewer.may("list", resource="pods", namespace=namespace)
+        allowed, _ = authorize(viewer, "list", resource="pods", namespace=namespace)
         if allowed:
             return True
     return has_bound_permission(tenant, viewer)

@@ -31,7 +31,7 @@ from pytest_k8sha.rules.tenancy.network.policy_gaps import (
 )
 from pytest_k8sha.rules.tenancy.resource_limits import ALIASES
 from pytest_k8sha.rules.tenancy.subjects import about_tenant
-from pytest_k8sha.rules.tenancy.tenant import Persona
+from pytest_k8sha.rules.tenancy.tenant import Persona, authorize
 from pytest_k8sha.suites.tenancy.quota import factories
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
@@ -349,7 +349,7 @@ def _judge_users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -
     for namespace in spec["namespaces"]:
         for kind, name in declared:
             member = _member(cluster, kind, name)
-            may, reason = member.may("list", resource="pods", namespace=namespace)
+            may, reason = authorize(member, "list", resource="pods", namespace=namespace)
             judge.that(
                 may,
                 f"{tenant}: {kind} {name} in {namespace}",

@@ -19,7 +19,7 @@ from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.authorizers import Authorizers
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import access_matrix
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, computed_denial
 from tests.integration.helpers.local_clusters import make, provider_in
@@ -172,7 +172,7 @@ def test_computed_decisions_equal_the_reviews_of_random_roles_and_bindings(tmp_p
                     Pair(**{**vars(pair), "name": name}) for pair in pairs for name in ("", "db")
                 ]
                 real = parallel_map(
-                    lambda p, s=scan: s.persona.may(**vars(p), namespace=s.namespace),
+                    lambda p, s=scan: authorize(s.persona, **vars(p), namespace=s.namespace),
                     asked,
                     workers=4,
                 )
@@ -248,7 +248,9 @@ def test_one_permission_that_only_a_webhook_grants_is_found(tmp_path: Path) -> N
                 for n in names
             ]
             eventually(
-                lambda: tenants[0].viewer.may("get", resource="configmaps", namespace="acme")[0],
+                lambda: authorize(
+                    tenants[0].viewer, "get", resource="configmaps", namespace="acme"
+                )[0],
                 what="bound",
             )
             access_matrix.judge_neighbours(judge := Judge(), reader, tenants)

@@ -162,7 +162,7 @@ def test_diagnostics_name_the_binding_that_allows_a_request(
     secrets.judge_viewers(judge, [leaky])
     findings = [f for f in judge.findings if f.verdict is Verdict.FAILED]
     assert findings
-    leaky.developer.may("get", resource="secrets")
+    leaky.developer.may("get", "secrets", namespace="*")
     people = list(leaky.personas.values())
     found = diagnostics.collect(east, leaky.namespaces, findings=findings, personas=people).data
     section = "\n".join(found["who allowed this"])

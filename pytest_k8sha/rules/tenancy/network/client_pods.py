@@ -3,7 +3,7 @@ They open TCP connections and close them without sending data."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -19,6 +19,9 @@ from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Outcome, ProbeResult
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONTAINER = "probe"
@@ -41,6 +44,7 @@ class ClientPod:
             [helper_pods.reference(self.name, self.namespace)],
             what=f"the probe in {self.namespace} runs",
             timeout=probe_pods.START_DEADLINE,
+            growth=1.15,
             # Its readiness gate is never set.
             until=lambda pod: value_at(pod, "status.phase") == "Running",
             start_error=lambda _, reason: NotEvaluated(
@@ -51,26 +55,31 @@ class ClientPod:
 
     def connect(self, ip: str, port: int) -> ProbeResult:
         """One TCP handshake, with time for two retransmissions. A probe that fails has observed nothing."""
-        command = ["agnhost", "connect", "--timeout=4s", join_host_port(ip, port)]
-        try:
-            result = execute(
-                self.tenant.cluster.client, self.name, self.namespace, command, container=CONTAINER
-            )
-        except RequestError as error:
-            return ProbeResult(Outcome.UNSEEN, str(error))
+        location = self.namespace, self.name, CONTAINER
+        return handshake(self.tenant.cluster.client, location, ip, port, 4.0)
 
-        message = result.stderr.strip()
-        if result.code == 0:
-            return ProbeResult(Outcome.OPEN)
-        # `agnhost connect` prints TIMEOUT, REFUSED, or "OTHER: " followed by the error.
-        if message == "REFUSED" or (
-            message.startswith("OTHER: dial") and any(text in message for text in REFUSED)
-        ):
-            return ProbeResult(Outcome.REFUSED, message)
 
-        return ProbeResult(
-            Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:]
-        )
+def handshake(
+    client: Client, location: tuple[str, str, str], ip: str, port: int, timeout: float
+) -> ProbeResult:
+    """Opens and closes a TCP connection. ``location`` is the namespace, the pod and the container of the probe."""
+    namespace, pod, container = location
+    command = ["agnhost", "connect", f"--timeout={timeout:g}s", join_host_port(ip, port)]
+    try:
+        result = execute(client, pod, namespace, command, container=container)
+    except RequestError as error:
+        return ProbeResult(Outcome.UNSEEN, str(error))
+
+    message = result.stderr.strip()
+    if result.code == 0:
+        return ProbeResult(Outcome.OPEN)
+    # `agnhost connect` prints TIMEOUT, REFUSED, or "OTHER: " followed by the error.
+    if message == "REFUSED" or (
+        message.startswith("OTHER: dial") and any(text in message for text in REFUSED)
+    ):
+        return ProbeResult(Outcome.REFUSED, message)
+
+    return ProbeResult(Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:])
 
 
 def are_allowed(tenant: Tenant) -> bool:
@@ -88,10 +97,14 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
             f"{tenant} does not allow probe pods in this namespace", value=namespace, remedy=remedy
         )
 
-    cluster = tenant.cluster
-    name = nonce("k8sha-probe")
+    with running(tenant, manifest_of(tenant.cluster, namespace, tenant.expects.labels)) as probe:
+        yield probe
+
+
+def container_of(cluster: Cluster) -> Object:
+    """Builds the container of a probe, which only waits for commands."""
     size = {"cpu": "200m", "memory": "128Mi"}
-    container = {
+    return {
         "name": CONTAINER,
         "image": probe_pods.image_of(cluster),
         "imagePullPolicy": "IfNotPresent",
@@ -101,8 +114,12 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
         "resources": {"requests": size, "limits": size},
         "securityContext": {**probe_pods.SECURITY, "readOnlyRootFilesystem": True},
     }
+
+
+def manifest_of(cluster: Cluster, namespace: str, labels: Mapping[str, str]) -> Object:
+    """Builds a probe pod with a new name."""
     spec = {
-        "containers": [container],
+        "containers": [container_of(cluster)],
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 0,
@@ -110,9 +127,18 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
         # Nothing sets this condition. The pod is never ready, so a Service that selects it sends it no traffic.
         "readinessGates": [{"conditionType": "k8sha.dev/never-ready"}],
     }
-    metadata = {"name": name, "namespace": namespace, "labels": dict(tenant.expects.labels)}
+    metadata = {"name": nonce("k8sha-probe"), "namespace": namespace, "labels": dict(labels)}
+    return {"metadata": metadata, "spec": spec}
+
+
+@contextmanager
+def running(tenant: Tenant, manifest: Object) -> Iterator[ClientPod]:
+    """Like `created`, for a manifest. The caller makes sure that the tenant allows it."""
+    cluster = tenant.cluster
+    name = manifest["metadata"]["name"]
+    namespace = manifest["metadata"]["namespace"]
     cluster.guard.own.add(("", "pods", f"{namespace}/{name}"))
-    pod = helper_pods.create(cluster.client, {"metadata": metadata, "spec": spec})
+    pod = helper_pods.create(cluster.client, manifest)
     try:
         yield ClientPod(tenant, namespace, name)
     finally:

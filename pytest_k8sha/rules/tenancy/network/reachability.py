@@ -169,6 +169,35 @@ class Reachability:
         """Returns whether the source reaches any address of the target."""
         return _evaluate_each_family(self._evaluator, source, target, port)
 
+    def open_ports(self, source: Pod, target: Pod) -> list[PortRange]:
+        """Returns the ports of the target that the source reaches, cut where a rule begins or ends."""
+        client = TenantPods("", (source.namespace,), ())
+        server = TenantPods("", (target.namespace,), ())
+        segments = self._segments(client, server, target)
+        return [ports for ports in segments if self.evaluate(source, target, ports)]
+
+    def labels_that_reach_more(
+        self, pod: Pod, targets: Sequence[Pod], in_use: Iterable[Labels]
+    ) -> Iterator[Labels]:
+        """Yields labels with which a new pod reaches a port that it reaches neither with its own nor with those
+        before. It tries the labels that the rules match, and then those ``in_use`` by running pods."""
+
+        def reached_with(labels: Labels) -> set[tuple[Pod, PortRange]]:
+            source = replace(pod, labels=labels)
+            return {(each, ports) for each in targets for ports in self.open_ports(source, each)}
+
+        candidates: list[Labels] = []
+        for target in targets:
+            candidates += [{**added, **pod.labels} for added in self._labels_to_try(pod, target)]
+        distinct = {frozenset(labels.items()): labels for labels in (*candidates, *in_use)}
+
+        reached = reached_with(pod.labels)
+        for labels in distinct.values():
+            further = reached_with(labels) - reached
+            if further:
+                reached |= further
+                yield labels
+
     def between(self, source: TenantPods, target: TenantPods) -> Result:
         """Returns what the running and the new pods of one tenant reach of another."""
         return Result(list(self.openings(source, target)))

@@ -17,7 +17,7 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
-from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
+from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant, authorize
 from pytest_k8sha.suites.tenancy import (
     access_matrix,
     escalation,
@@ -368,9 +368,9 @@ def test_an_authoriser_that_fails_denies_nothing() -> None:
     """An evaluation error is no answer, unless another authoriser allows it. What went through stays a breach."""
     cluster, tenants = server(sick=True)
     admin = tenants[0].admin
-    assert admin.may("get", resource="configmaps", namespace="acme")[0]
+    assert authorize(admin, "get", resource="configmaps", namespace="acme")[0]
     with pytest.raises(Inconclusive, match="the webhook is away"):
-        admin.may("get", resource="secrets", namespace="acme")
+        authorize(admin, "get", resource="secrets", namespace="acme")
     admin.client = cluster
     forbidden_requests.forbid(
         judge := Judge(),

@@ -40,15 +40,18 @@ class Person:
         self.name, self.user, self.verbs, self.home = name, name, verbs.split(), ""
         self.answer, self.sent = answer, []  # type: ignore[var-annotated]
         self.client, self.discovery = self, SimpleNamespace(preferred=[])
-        self.has_own_login, self.cluster = True, uncached(SimpleNamespace())
+        self.has_own_login, self.cluster = True, uncached(SimpleNamespace(client=self))
 
     def __str__(self) -> str:
         return self.name
 
-    def may(self, verb: str, **_: Any) -> tuple[bool, str]:
-        return verb in self.verbs, ""
+    def review(self, verb: str, **_: Any) -> dict[str, str]:
+        return {"verb": verb}
 
     def request(self, method: str, path: str, *, body: Any, **_: Any) -> dict[str, Any]:
+        if path.endswith("/subjectaccessreviews"):
+            return {"status": {"allowed": body["verb"] in self.verbs}}
+
         self.sent.append(path)
         words = (
             self.answer(body)

@@ -1,0 +1,121 @@
+"""`may`, and what tests apply to the namespaces of tenants, on a real API server."""
+
+NAMES = """
+from pytest_k8sha.core.errors import UsageError
+
+@pytest.mark.parametrize(
+    "name", ["sts", "statefulset", "StatefulSet", "statefulsets.apps", "statefulsets.v1.apps", "sts/scale"]
+)
+def test_known(tenant, neighbour, name):
+    assert tenant.admin.may("get", name, namespace=tenant.namespace)
+    assert not tenant.admin.may("get", name, namespace=neighbour.namespace)
+
+@pytest.mark.parametrize("request_", ["impersonate users", "bind clusterroles", "get nodes/metrics", "* *"])
+def test_not_in_discovery(tenant, request_):
+    assert not tenant.admin.may(*request_.split(), namespace="*")
+
+@pytest.mark.parametrize("request_", ["read pods", "get secrts", "get pods.apps", "get pods/logs", "list pods/exec"])
+def test_unknown(tenant, request_):
+    with pytest.raises(UsageError):
+        tenant.admin.may(*request_.split(), namespace=tenant.namespace)
+
+def test_bad_namespace(tenant):
+    for namespace in ("", "absent", tenant):
+        with pytest.raises(UsageError):
+            tenant.admin.may("get", "secrets", namespace=namespace)
+
+def test_pair(tenant):
+    allowed, reason = tenant.admin.may("list", resource="secret", namespace=tenant.namespace)
+    assert allowed is True
+    assert "tenant-admins" in reason
+    with pytest.deprecated_call():
+        assert tenant.admin.may("list", resource="secrets") == (False, "")
+"""
+
+MISTAKES = """
+def test_denied(tenant):
+    assert tenant.viewer.may("delete", "nodes")
+
+def test_allowed(tenant):
+    assert not tenant.admin.may("get", "secrets", namespace=tenant.namespace)
+
+def test_unused(tenant):
+    tenant.viewer.may("delete", "nodes")
+
+def test_in_a_list(tenant):
+    assert [tenant.viewer.may("delete", "nodes")]
+
+def test_misspelt_request(tenant):
+    tenant.viewer.request("read", {"apiVersion": "v1", "kind": "Pod", "metadata": {}})
+
+def test_no_real_pods(tenant, neighbour):
+    assert not tenant.can_reach("service/shop", neighbour.namespace)
+"""
+
+CLEANUP = """
+OPEN = {
+    "apiVersion": "networking.k8s.io/v1",
+    "kind": "NetworkPolicy",
+    "metadata": {"name": "default-deny"},
+    "spec": {"podSelector": {}, "ingress": [{}], "egress": [{}]},
+}
+
+def config_map(name):
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
+
+@pytest.fixture(scope="module")
+def shared(cluster, tenant):
+    cluster.apply(config_map("of-the-module"), tenant.namespace)
+
+def test_applies(cluster, tenant, shared, apply):
+    cluster.apply([OPEN, config_map("of-the-test")], tenant.namespace)
+    apply(config_map("of-the-fixture"), tenant.namespace)
+    cluster.once("settings", lambda: cluster.apply(config_map("of-the-run"), tenant.namespace))
+
+def test_next(cluster, tenant, shared):
+    names = {each["metadata"]["name"] for each in cluster.resource("v1", "ConfigMap").list(tenant.namespace)}
+    assert names == {"kube-root-ca.crt", "of-the-module", "of-the-run"}
+    assert "ingress" not in cluster.get("netpol/default-deny", tenant.namespace)["spec"]
+"""
+
+CHECK = """
+def test_open(cluster, tenant):
+    binding = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "RoleBinding",
+        "metadata": {"name": "everybody"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "tenant-admin"},
+        "subjects": [{"kind": "Group", "name": "system:authenticated"}],
+    }
+    cluster.apply(binding, tenant.namespace)
+    cluster.check("TEN-ACC-011")
+"""
+
+
+def test_may_resolves_names_and_refuses_unknown_ones(real):
+    real.write(NAMES)
+
+    real.run().assert_outcomes(passed=17)
+
+
+def test_no_wrong_or_unused_result_passes(real):
+    real.write(MISTAKES)
+
+    real.run().assert_outcomes(failed=6)
+
+    first_line = real.results()["test_allowed[local]"]["reason"].splitlines()[0]
+    assert "tenant-admins" in first_line
+
+
+def test_what_is_applied_to_a_tenant_lasts_as_long_as_its_test_or_fixture(real):
+    real.write(CLEANUP)
+
+    real.run().assert_outcomes(passed=2)
+
+
+def test_a_check_on_the_cluster_itself_does_not_speak_of_a_copy(real):
+    real.write(CHECK)
+
+    real.run().assert_outcomes(failed=1)
+
+    assert "cluster local, severity" in real.results()["test_open[local]"]["reason"]
