@@ -15,6 +15,7 @@ from pytest_k8sha import _compat
 __version__ = "0.1.0"
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.backup_verbs import NamespaceBackup as NamespaceBackup
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
 
 
 _EXPORTS = {
+    "NamespaceBackup": "clusters.backup_verbs:NamespaceBackup",
     "Cluster": "clusters.cluster:Cluster",
     "Fleet": "clusters.fleet:Fleet",
     "Writes": "clusters.write_verbs:Writes",

@@ -13,6 +13,7 @@ import pytest
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.plugin.backups import OpenBackups
 from pytest_k8sha.plugin.item_state import case_of
 from pytest_k8sha.plugin.running_test import ClusterInTest
 
@@ -43,6 +44,7 @@ class TestNamespaces:
         self._fixture_forwards: list[tuple[str | None, ClusterInTest, Object]] = []
         """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
         self._lock = threading.RLock()
+        self._backups = OpenBackups(session, lambda: self._item, self.current_request)
 
     def attach(self, cluster: Cluster) -> None:
         """Connects the cluster's methods to the running test."""
@@ -54,6 +56,7 @@ class TestNamespaces:
         cluster.await_applied = test.await_applied
         cluster.await_before_forward = test.await_before_forward
         cluster.node_images.progress = self.session.progress.say
+        self._backups.attach(cluster)
 
         self._clusters.append(cluster)
         cluster._fleet = self._clusters  # noqa: SLF001 - no part of the API
@@ -101,6 +104,13 @@ class TestNamespaces:
         for fixture, test, pod in self._fixture_forwards:
             if fixture in getattr(item, "fixturenames", ()):
                 test.note_forward(pod)
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None, None, None]:
+        """Fails a test that has created a backup, and never restored it."""
+        __tracebackhide__ = True
+        yield
+        self._backups.require_restored()
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -28,6 +27,7 @@ from tests.integration.helpers import s3, velero_rig
 from tests.integration.helpers.velero_rig import Velero
 from tests.kind.kind_clusters import Images
 from tests.kind.serving_rig import moved
+from tests.kind.shared_velero import gateway
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero-pods"])
@@ -75,13 +75,6 @@ def velero(
     kind_cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRoleBinding").delete("velero")
     for name in setups:
         kind_cluster.delete_namespace(name, wait=False)
-
-
-def gateway(engine: Engine) -> str:
-    """This machine's address as the nodes see it."""
-    words = ("network", "inspect", "kind", "--format", "{{json .IPAM.Config}}")
-    found = [str(one.get("Gateway", "")) for one in json.loads(engine.run(*words).stdout)]
-    return next(address for address in found if "." in address)
 
 
 def start_agent(velero: Velero, image: str, folder: Path) -> None:

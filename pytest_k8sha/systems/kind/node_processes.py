@@ -95,6 +95,14 @@ class NodeProcesses:
         """Resumes every stopped process of the node; running processes are unaffected."""
         self._engine.execute(node, "bash", "-c", "kill -CONT -1", check=False)
 
+    def main_pid(self, node: str, container: str) -> str:
+        """The container's first process, by its number in the node. Raises `EnvironmentFailure` if it has none."""
+        for line in self._engine.execute(node, *_CTR, "tasks", "ls").stdout.splitlines():
+            task, pid, state = line.split()
+            if task == plain(container) and state != "STOPPED":
+                return pid
+        raise EnvironmentFailure(f"no process of the container {container} runs on {node}")
+
     def _pids(self, node: str, container: str) -> list[str]:
         """The container's processes, by their numbers in the node; empty when it does not run."""
         completed = self._engine.execute(node, *_CTR, "tasks", "ps", plain(container), check=False)

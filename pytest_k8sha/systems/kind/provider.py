@@ -43,6 +43,7 @@ from pytest_k8sha.systems.kind.engine import CLUSTER_LABEL, CONTROL_PLANE, ENGIN
 from pytest_k8sha.systems.kind.faults import KindFaults
 from pytest_k8sha.systems.kind.images import Images
 from pytest_k8sha.systems.kind.logs import Logs
+from pytest_k8sha.systems.kind.node_files import NodeFiles
 from pytest_k8sha.systems.kind.options import KindOptions
 from pytest_k8sha.systems.kind.preflight import preflight, require_prerequisites, start_remedy
 
@@ -210,6 +211,10 @@ class KindProvider(Provider):
     def images(self, state: ClusterState) -> Images:
         """The images of the engine, and those on the nodes."""
         return Images(Kind(_engine(state)), _cluster(state))
+
+    def node_files(self, state: ClusterState) -> NodeFiles:
+        """The files of volumes and containers, as the nodes see them."""
+        return NodeFiles(self.images(state), _cluster(state))
 
     def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
         """Uses a cluster that already exists, and copies its kubeconfig into the folder."""

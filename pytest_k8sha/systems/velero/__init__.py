@@ -43,5 +43,6 @@ SYSTEM = System(
         ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        Lazy("UndoHandler", ".operations:UNDO_HANDLERS"),
     ],
 )

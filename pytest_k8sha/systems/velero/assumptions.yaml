@@ -87,6 +87,26 @@ assumed:
     is: resetVolumeBindingInfo
     at: pkg/restore/restore.go
     says: a restored claim loses the annotations of its binding, and keeps its volumeName unless it is provisioned again
+  sync_period:
+    is: backupSyncReconcilePeriod
+    at: pkg/controller/backup_sync_controller.go
+    says: a cluster learns of another's backup at most once a minute, by creating its Backup and PodVolumeBackups with their status
+  copied_claim:
+    is: velero.io/pvc-name
+    at: pkg/podvolume/configs/configs.go
+    says: the annotation of a PodVolumeBackup that names its claim
+  host_path:
+    is: isHostPathVolume
+    at: pkg/podvolume/backupper.go
+    says: File System Backup skips a hostPath volume with a warning, and the backup is Completed
+  copy_labels:
+    is: [velero.io/backup-name, velero.io/backup-uid, velero.io/restore-name, velero.io/storage-location]
+    at: pkg/apis/velero/v1/labels_annotations.go
+    says: connect the copy of a volume to its Backup or Restore, and a Backup to its location
+  deletion:
+    is: DeleteBackupRequest
+    at: pkg/controller/backup_deletion_controller.go
+    says: deletes a backup from the store, unless it is in progress or its location is read-only or unavailable
 not_judged:
 - strategic merge patches of resource modifiers, which are refused
 - snapshots of volumes in a trial restore beside the application, which restores none

@@ -20,6 +20,7 @@ from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.extension import labels_of, name_of, value_at
 from pytest_k8sha.systems.velero import last_success, policies
 from pytest_k8sha.systems.velero.installation import GROUP, Installation, started
+from pytest_k8sha.systems.velero.namespace_backup import VeleroBackup
 from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.scope import (
     NAMESPACES,
@@ -319,13 +320,7 @@ class _Schedule:
     def _location_obstacle(self) -> Method | None:
         """Says why Velero rejects the backups because of their BackupStorageLocation."""
         locations = {name_of(obj): obj for obj in self.velero.own(GROUP, "BackupStorageLocation")}
-        defaults = [name for name, obj in locations.items() if value_at(obj, "spec.default")]
-        name = (
-            self.template.get("storageLocation")
-            or next(iter(defaults), "")
-            or self.velero.flag("default-backup-storage-location")
-            or "default"
-        )
+        name = self.template.get("storageLocation") or self.velero.default_location
         if is_redacted(name):
             return Method(State.UNKNOWN, f"has storage settings that {REDACTED}")
 
@@ -350,4 +345,4 @@ class _Schedule:
         )
 
 
-BACKUP_TOOLS = [BackupTool("Velero", _coverage)]
+BACKUP_TOOLS = [BackupTool("Velero", _coverage, namespace_backup=VeleroBackup)]

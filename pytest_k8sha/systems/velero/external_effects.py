@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.extension import Object
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -40,18 +42,24 @@ def unwanted(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
 
 def left_out(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
     """Returns the resources that a trial restore in the same cluster excludes, each with the reason."""
+    objects = {key: obj for key, obj in stored.objects.items() if key.namespace in plan.namespaces}
+    return of_objects(objects, stored.resources) | unwanted(stored, plan)
+
+
+def of_objects(objects: Mapping[Key, Object], resources: Mapping[Key, str]) -> dict[str, str]:
+    """Returns the ``resources`` with external effects, each with the reason. ``objects`` are those to restore."""
     excluded = {}
-    for resource in stored.resources.values():
+    for resource in resources.values():
         for reason, patterns in AT_WORK.items():
             if any(fnmatchcase(resource, pattern) for pattern in patterns):
                 excluded[resource] = reason
 
-    for key, obj in stored.objects.items():
+    for key, obj in objects.items():
         is_service = (key.group, key.kind) == ("", "Service")
-        if is_service and key.namespace in plan.namespaces and _is_exposed(obj):
-            excluded[stored.resources[key]] = REACHED
+        if is_service and _is_exposed(obj):
+            excluded[resources[key]] = REACHED
 
-    return excluded | unwanted(stored, plan)
+    return excluded
 
 
 def _is_exposed(service: Mapping[str, Any]) -> bool:

@@ -76,6 +76,14 @@ class Installation:
         return None if value is None else value.lower() not in {"", "false", "f", "0"}
 
     @cached_property
+    def default_location(self) -> str:
+        """The name of the BackupStorageLocation for a Backup that names none."""
+        for location in self.own(GROUP, "BackupStorageLocation"):
+            if value_at(location, "spec.default"):
+                return name_of(location)
+        return self.flag("default-backup-storage-location") or "default"
+
+    @cached_property
     def has_node_agent(self) -> bool:
         return any(name_of(obj) in NODE_AGENTS for obj in self.own("apps", "DaemonSet"))
 

@@ -108,7 +108,7 @@ class VolumeMethods:
 
     def _files(self, claim: Claim, volume: Object, pods: list[Object]) -> Method:
         """Judges File System Backup, which reads the volume through one of these pods."""
-        limit = _file_backup_limit(volume)
+        limit = file_backup_limit(volume)
         if limit:
             remedy = f"{limit} needs another method: dump the data with a CronJob, or move it to a CSI volume"
             return Method(State.NO_DATA, f"uses File System Backup, which skips {limit}", remedy)
@@ -246,7 +246,7 @@ class VolumeMethods:
             )
             return Method(State.NO_DATA, reason, remedy)
 
-        limit = _file_backup_limit(volume)
+        limit = file_backup_limit(volume)
         if limit:
             remedy = "dump the data with a CronJob, or move it to a volume that has snapshots"
             return Method(State.NO_DATA, f"{why}, and File System Backup skips {limit}", remedy)
@@ -273,7 +273,7 @@ def _is_mounted(pod: Object, claim: Claim) -> bool:
     return any(mount["name"] == name for c in containers for mount in c.get("volumeMounts") or [])
 
 
-def _file_backup_limit(volume: Object) -> str:
+def file_backup_limit(volume: Object) -> str:
     """Names the type of a volume that File System Backup cannot read. Empty for any other."""
     if "hostPath" in volume["spec"]:
         return "a hostPath volume"

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.backup.coverage.claims import Claim
     from pytest_k8sha.disaster_recovery.backup.coverage.objects import ClusterObjects
+    from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
 
 RECENT = 8 * 86400.0
 """Seconds for which a backup without a visible schedule shows that something makes backups, at least weekly."""
@@ -63,6 +64,8 @@ class BackupTool:
     handles: Callable[[Claim], bool] = bool
     operator_group: str = ""
     """For a database operator, its API group. The tool then knows all that the operator does for backups."""
+    namespace_backup: type[SavedNamespace] | None = None
+    """Implements `Cluster.backup` on the clusters that have the tool."""
 
 
 BACKUP_TOOLS: ExtensionPoint[BackupTool] = ExtensionPoint("StorageSystem.backup_tools", BackupTool)

@@ -138,12 +138,15 @@ def _operator_objects(objects: Mapping[Key, Object]) -> list[Key]:
     return sorted(key for key, obj in objects.items() if key.qualified in kinds and controller(obj))
 
 
-def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
+def inventory(cluster: Cluster, namespace: str = "") -> tuple[dict[Key, Object], dict[str, str]]:
     """Returns all current objects of every listable kind, and the kinds that could not be listed, with the reason.
     Those are named ``KIND.GROUP``, or ``*.GROUP`` if discovery failed for the group. Omits kinds that are never
-    restored."""
+    restored. With ``namespace``, returns only the objects inside it."""
     restorable = (k for k in cluster.kinds if (k.group, k.kind) not in normalize.NEVER)
     kinds = [k for k in restorable if "list" in k.verbs and "/" not in k.plural]
+    if namespace:
+        kinds = [kind for kind in kinds if kind.namespaced]
+
     unavailable = cluster.client.discovery.unavailable.items()
     problems = {
         f"*.{group_of(name)}": reason
@@ -153,7 +156,7 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
 
     def list_kind(kind: Kind) -> list[Object]:
         try:
-            return _listed(cluster, kind)
+            return _listed(cluster, kind, namespace)
         except K8shaError as error:
             problems[f"{kind.kind}.{kind.group}"] = str(error).splitlines()[0]
             return []
@@ -163,7 +166,7 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
         for items in parallel_map(list_kind, kinds, workers=AT_ONCE)
         for obj in items
     }
-    if "Namespace." not in problems:
+    if not namespace and "Namespace." not in problems:
         # Objects in a terminating namespace will be deleted, even without a deletionTimestamp.
         live = {
             key.name
@@ -188,16 +191,16 @@ def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Objec
     return {key: obj for key, obj in objects.items() if not selects(key)}
 
 
-def _listed(cluster: Cluster, kind: Kind) -> list[Object]:
+def _listed(cluster: Cluster, kind: Kind, namespace: str) -> list[Object]:
     """Returns the objects of a kind, or none if its definition was deleted after discovery."""
     client = cluster.client
     with ApiError.suppress(404):
-        return Resource(client, kind).list()
+        return Resource(client, kind).list(namespace)
 
     client.discovery.forget()
     if not client.discovery.by_plural(kind.group, kind.plural):
         return []
-    return Resource(client, kind).list()
+    return Resource(client, kind).list(namespace)
 
 
 def make(cluster: Cluster, target: Path) -> Backup:

@@ -99,7 +99,11 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
     if is_local and is_foreign:
         sealing.seal(cluster.state)
 
-    # The objects of one rank are applied in parallel. The next rank waits until they can be used.
+    return apply_in_order(cluster, adapted)
+
+
+def apply_in_order(cluster: Cluster, adapted: AdaptedObjects) -> Restored:
+    """Applies the objects of one rank in parallel. The next rank waits until they can be used."""
     restored = Restored(adapted=adapted)
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for _, group in groupby(in_order(adapted.objects), key=lambda item: _rank(item[0])):

@@ -41,6 +41,7 @@ def await_outcome(
     omitted: Collection[Key] = (),
     simulate: bool = True,
     beside_original: bool = False,
+    timeout: float = _TIMEOUT,
 ) -> list[Finding]:
     """Returns a finding for each claim, workload, Service and route among the restored ``objects``.
 
@@ -83,7 +84,7 @@ def await_outcome(
     if not subjects:
         return reference_findings()
 
-    deadline = clock.Deadline(_TIMEOUT)
+    deadline = clock.Deadline(timeout)
     # One timer for each stage, so any progress starts a new one, but a pod that keeps restarting does not.
     timers: dict[tuple[int, ...], clock.Deadline] = {}
     while True:
@@ -95,8 +96,8 @@ def await_outcome(
         idle = timers.setdefault(stage, clock.Deadline(0)).spent
 
         is_blocked = is_local and not verdicts.in_progress
-        timeout = _BLOCKED_TIMEOUT if is_blocked else _STALLED_TIMEOUT
-        if not remaining or idle > timeout or deadline.passed:
+        idle_timeout = _BLOCKED_TIMEOUT if is_blocked else _STALLED_TIMEOUT
+        if not remaining or idle > idle_timeout or deadline.passed:
             policies = admission.pod_policies(objects)
             revised = _revise_passes(
                 cluster, verdicts.findings, state, target(cache(find)), policies

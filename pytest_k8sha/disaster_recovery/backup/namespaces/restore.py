@@ -1,0 +1,125 @@
+"""Restores the backup of a namespace, and judges it by its outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import condition, controller, is_being_deleted, is_ready
+from pytest_k8sha.core.errors import WaitFailed, WaitTimeout
+from pytest_k8sha.core.text import listed
+from pytest_k8sha.disaster_recovery.backup.namespaces import destination
+from pytest_k8sha.disaster_recovery.backup.namespaces.content import list_objects
+from pytest_k8sha.disaster_recovery.backup.namespaces.method import RestoreFailed
+from pytest_k8sha.disaster_recovery.backup.namespaces.objects import moved
+from pytest_k8sha.disaster_recovery.backup.outcome.state import CLAIM, RestoredState
+from pytest_k8sha.disaster_recovery.backup.outcome.verdicts import RestoreTarget, RestoreVerdicts
+from pytest_k8sha.disaster_recovery.backup.outcome.waiting import await_outcome
+from pytest_k8sha.faults.service_tests.applied_workloads import is_custom, is_workload
+
+if TYPE_CHECKING:
+    from contextlib import ExitStack
+
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
+    from pytest_k8sha.disaster_recovery.backup.namespaces.content import NamespaceContent
+    from pytest_k8sha.disaster_recovery.backup.namespaces.method import SavedNamespace
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+_SETTLING = 30.0
+"""Seconds for Services and Jobs, once all other workloads are ready."""
+
+
+def restore(
+    saved: SavedNamespace, cluster: Cluster, namespace: str, cleanup: ExitStack, deadline: Deadline
+) -> dict[str, str]:
+    """Implements `Cluster.restore`. Returns the objects that were not restored or evaluated, each with the reason."""
+    content = saved.content
+    saved.permit(cluster, "restore", is_own=content.is_own)
+    if content.bound_claims:
+        cluster.require_real_pods("restore")
+
+    cluster.client.discovery.forget()
+    destination.prepare(saved, cluster, namespace, cleanup, deadline)
+    # The logs of other people's applications stay out of the report.
+    if cluster.note_namespace and content.is_own:
+        cluster.note_namespace(namespace)
+
+    # The pods of an operator name images that its custom resources do not.
+    cluster.node_images.load_named([*content.restorable.values(), *content.pods])
+    left_out = saved.restore(cluster, namespace, cleanup, deadline)
+    cluster.snapshot.forget()
+
+    findings = _await_application(content, left_out, cluster, namespace, deadline)
+    reasons = {str(key): f"not restored: {reason}" for key, reason in left_out.items()}
+    for finding in findings:
+        if not finding.is_passed:
+            reasons[finding.subject] = f"not evaluated: {finding.seen}"
+    return reasons
+
+
+def _await_application(
+    content: NamespaceContent,
+    left_out: Mapping[Key, str],
+    cluster: Cluster,
+    namespace: str,
+    deadline: Deadline,
+) -> list[Finding]:
+    """Returns the findings of a restore that works. Raises `RestoreFailed` for any other."""
+    omitted = {replace(key, namespace=namespace) for key in left_out}
+    restorable = moved(content.restorable, namespace)
+    expected = {key: obj for key, obj in restorable.items() if key not in omitted}
+
+    missing = sorted(expected.keys() - list_objects(cluster, namespace).keys())
+    if missing:
+        raise RestoreFailed(
+            f"the restore on cluster {cluster.name} did not bring back {listed(missing)}",
+            remedy="check that no label or policy excludes them from backups, and that the cluster has their kinds",
+        )
+
+    # Unlike `await_outcome`, this ends as soon as a pod cannot start, and shows its log.
+    for key, obj in moved(content.objects, namespace).items():
+        if must_become_ready(obj, is_restored=key in expected):
+            try:
+                cluster.wait(obj, timeout=deadline.left)
+            except (WaitFailed, WaitTimeout) as error:
+                raise RestoreFailed(f"after the restore on {cluster.name}: {error}") from None
+
+    timeout = min(deadline.left, _SETTLING)
+    findings = await_outcome(cluster, expected, omitted=omitted, simulate=False, timeout=timeout)
+    _fail_for(cluster, (f for f in findings if f.is_failed or f.is_inconclusive))
+    return findings
+
+
+def must_become_ready(obj: Object, *, is_restored: bool) -> bool:
+    """Whether a restore waits for an object, which has its status from the time of the backup."""
+    if is_custom(obj):
+        is_available = condition(obj, "Available").get("status") == "True"
+        return is_restored and (is_ready(obj) or is_available)
+    if not is_workload(obj) or is_being_deleted(obj):
+        return False
+
+    # An operator creates its workloads again under the same names, while pods and ReplicaSets may get new ones.
+    is_recreated = bool(controller(obj)) and obj["kind"] not in {"Pod", "ReplicaSet"}
+    return is_restored or is_recreated
+
+
+def require_bindable_claims(cluster: Cluster, namespace: str, content: NamespaceContent) -> None:
+    """Raises `RestoreFailed` if a restored claim cannot get a volume, such as without its StorageClass."""
+    claims = {key: obj for key, obj in content.restorable.items() if key.qualified == CLAIM}
+    state = RestoredState.read(cluster, [namespace])
+    verdicts = RestoreVerdicts(moved(claims, namespace), state, RestoreTarget(state.objects.get))
+    _fail_for(cluster, (finding for finding in verdicts.findings.values() if finding.is_failed))
+
+
+def _fail_for(cluster: Cluster, findings: Iterable[Finding]) -> None:
+    unmet = list(findings)
+    if unmet:
+        reasons = "; ".join(f"{finding.subject}: {finding.seen}" for finding in unmet)
+        problem = f"after the restore on {cluster.name}: {reasons}"
+        raise RestoreFailed(problem, remedy=unmet[0].remedy)

@@ -1,0 +1,169 @@
+"""Runs Backups and Restores on a cluster's own Velero, explains their failures, and deletes them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core.errors import NodesSimulated, RequestError
+from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.extension import (
+    EnvironmentFailure,
+    UndoHandler,
+    eventually,
+    name_of,
+    nonce,
+    redact_text,
+    value_at,
+)
+from pytest_k8sha.systems.velero.archive import API, ENDED
+from pytest_k8sha.systems.velero.installation import GROUP
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core import clock
+    from pytest_k8sha.extension import Cluster, Object
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+UNDO_NAME = "velero-backup"
+
+_DELETION_TIMEOUT = 120.0
+_INSPECTION_INTERVAL = 5.0
+_LOG_LINES = 2000
+_LOG_TEXT = re.compile(r'\b(?:msg|error)="((?:[^"\\]|\\.)*)"')
+_COPY_ENDED = frozenset({"Completed", "Failed", "Canceled"})
+
+
+class Operation:
+    """One Backup or Restore, as ``kind`` says, in Velero's ``namespace``."""
+
+    def __init__(self, cluster: Cluster, namespace: str, kind: str, name: str) -> None:
+        self.cluster = cluster
+        self.namespace = namespace
+        self.kind = kind
+        self.name = name
+        self._resource = cluster.resource(API, kind)
+        self._copies = cluster.resource(API, f"PodVolume{kind}")
+
+    def __str__(self) -> str:
+        return f"Velero's {self.kind} {self.name} on cluster {self.cluster.name}"
+
+    def find(self) -> Object | None:
+        return self._resource.find(self.name, self.namespace)
+
+    def start(self, spec: Object) -> None:
+        self._resource.create({"metadata": {"name": self.name}, "spec": spec}, self.namespace)
+
+    def volume_copies(self) -> list[Object]:
+        """Returns its PodVolumeBackups or PodVolumeRestores."""
+        selector = f"velero.io/{self.kind.lower()}-name={self.name}"
+        return self._copies.list(self.namespace, labels=selector)
+
+    def has_ended_within(self, timeout: float) -> bool:
+        return wait_at_most(
+            lambda: value_at(self.find(), "status.phase") in ENDED,
+            goal=f"{self} has ended",
+            timeout=timeout,
+            interval=0.2,
+            growth=1,
+        )
+
+    def await_end(self, deadline: clock.Deadline, inspect: Callable[[], None]) -> Object:
+        """Returns the object once it has ended, or as it is at the deadline. Velero waits for hours for a pod that
+        cannot start, so ``inspect`` is called every few seconds, and may raise."""
+        while not self.has_ended_within(min(deadline.left, _INSPECTION_INTERVAL)):
+            inspect()
+            if deadline.passed:
+                break
+        return self._resource.get(self.name, self.namespace)
+
+    def failure(self, obj: Object, server: Object) -> str:
+        """Describes why it did not succeed; empty if it did. ``server`` is Velero's Deployment."""
+        status = obj.get("status") or {}
+        phase = status.get("phase", "New")
+        failed_hooks = value_at(status, "hookStatus.hooksFailed")
+        if phase == "Completed" and not failed_hooks and not status.get("errors"):
+            return ""
+
+        reasons = [f"{failed_hooks} of its hooks failed"] if failed_hooks else []
+        for volume_copy in self.volume_copies():
+            copy_phase = value_at(volume_copy, "status.phase") or "New"
+            if copy_phase != "Completed":
+                spec = volume_copy["spec"]
+                volume = f"volume {spec['volume']} of pod {spec['pod']['name']}"
+                reasons.append(f"the copy of {volume} is {copy_phase}")
+
+        messages = [status.get("failureReason"), *(status.get("validationErrors") or ())]
+        messages += self._logged_errors(server)
+        reasons += [redact_text(message) for message in messages if message]
+
+        state = f"is {phase}" if phase in ENDED else f"is still {phase} after the timeout"
+        return "; ".join([f"{self} {state}", *reasons])
+
+    def _logged_errors(self, server: Object) -> list[str]:
+        """Returns the first errors in the server's log. The status only counts them."""
+        log = ""
+        with suppress(RequestError, NodesSimulated):
+            log = self.cluster.logs(server, tail=_LOG_LINES)
+
+        lines = [line for line in log.splitlines() if self.name in line and "level=error" in line]
+        return [": ".join(_LOG_TEXT.findall(line)).replace('\\"', '"') for line in lines[:3]]
+
+    def cancel_copies(self) -> None:
+        """Cancels its unfinished copies of volumes, which would keep Velero from starting the next operation."""
+        for volume_copy in self.volume_copies():
+            if value_at(volume_copy, "status.phase") not in _COPY_ENDED:
+                self._copies.patch(name_of(volume_copy), {"spec": {"cancel": True}}, self.namespace)
+
+    def delete(self) -> None:
+        """Deletes the object, and waits for Velero's finalizer. That leaves the data of a Backup in the store."""
+        self.cancel_copies()
+        self._resource.delete(self.name, self.namespace, missing_ok=True)
+        eventually(lambda: not self.find(), what=f"{self} is deleted", timeout=_DELETION_TIMEOUT)
+
+
+def delete_backup(cluster: Cluster, way: Mapping[str, Any]) -> None:
+    """Has Velero delete a Backup with its data in the store. Idempotent; see `UndoHandler`."""
+    if not cluster.client.discovery.by_plural(GROUP, "backups"):
+        return
+
+    backup = Operation(cluster, way["namespace"], "Backup", way["name"])
+    if backup.find():
+        # Velero refuses to delete a Backup that is in progress.
+        backup.cancel_copies()
+        backup.has_ended_within(_DELETION_TIMEOUT)
+        _request_deletion(backup)
+
+    if way["repository"]:
+        delete_repository(cluster, way["namespace"], way["repository"])
+
+
+def _request_deletion(backup: Operation) -> None:
+    requests = backup.cluster.resource(API, "DeleteBackupRequest")
+    name = nonce(backup.name)
+    request = {"metadata": {"name": name}, "spec": {"backupName": backup.name}}
+    requests.create(request, backup.namespace)
+
+    def is_deleted() -> bool:
+        if not backup.find():
+            return True
+
+        errors = value_at(requests.find(name, backup.namespace), "status.errors")
+        if errors:
+            raise EnvironmentFailure(f"{backup} was not deleted: {redact_text(errors[0])}")
+        return False
+
+    eventually(is_deleted, what=f"{backup} is deleted", timeout=_DELETION_TIMEOUT, growth=1.1)
+
+
+def delete_repository(cluster: Cluster, namespace: str, volume_namespace: str) -> None:
+    """Deletes the BackupRepository of a temporary namespace, for which Velero would run maintenance Jobs forever."""
+    repositories = cluster.resource(API, "BackupRepository")
+    for repository in repositories.list(namespace):
+        if value_at(repository, "spec.volumeNamespace") == volume_namespace:
+            repositories.delete(name_of(repository), namespace, missing_ok=True)
+
+
+UNDO_HANDLERS = [UndoHandler(UNDO_NAME, delete_backup)]
