@@ -27,6 +27,7 @@ from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.clusters.write_verbs import WriteVerbs
+from pytest_k8sha.core.caller import is_internal
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -402,9 +403,11 @@ class Cluster(BackupVerbs, WriteVerbs, ResilienceVerbs, ReachVerbs, SetupVerbs, 
         custom resource, it waits until a CustomResourceDefinition among the objects is served.
 
         Raises `FileProblems` before anything is sent, `ApiError` for the first rejected object, and `WaitTimeout`
-        if a new kind is not served in time.
+        if a new kind is not served in time. A misspelt argument raises `UsageError`. Any other unused value gives a
+        warning, and so do manifests without an object.
         """
-        caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
+        frame = sys._getframe(1)  # noqa: SLF001 - relative paths start at the caller's file
+        caller = Path(frame.f_code.co_filename).parent
         release_namespace = partial(self._default_namespace, namespace)
         objects = read(
             manifests,
@@ -412,6 +415,7 @@ class Cluster(BackupVerbs, WriteVerbs, ResilienceVerbs, ReachVerbs, SetupVerbs, 
             namespace=release_namespace,
             values=values,
             client=self.client,
+            check_arguments=not is_internal(frame),
         )
         if images:
             objects = replaced(objects, images)

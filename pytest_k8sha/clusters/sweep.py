@@ -43,7 +43,7 @@ class Sweep:
     The order is: the kinds in `EARLY_DELETIONS`, the objects outside the run's namespaces, and the namespaces.
     Deleted objects are appended to ``removed``, and failures to ``remains``.
 
-    With ``ending`` it does not wait for namespaces (at least 5 s) that held only built-in kinds, because no third-party
+    With ``ending`` it does not wait for namespaces (at least 5 s) that hold only built-in kinds, because no third-party
     controller can block those. Their names are appended to that list.
     """
 
@@ -67,7 +67,7 @@ class Sweep:
     def run(self, paths: Iterable[str]) -> None:
         """Deletes all objects with the run's label in the collections that contain the object ``paths``."""
         collections = dict.fromkeys(path.rsplit("/", 1)[0] for path in paths)
-        only_built_in = all(_is_kubernetes_own(Target.of(path).group) for path in collections)
+        only_built_in = not any(map(self._may_have_custom_resources, collections))
         namespaces = set()
         if _NAMESPACES in collections:
             namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
@@ -103,6 +103,18 @@ class Sweep:
                 self._remains.append(
                     f"{path} on {self._cluster.name}: {error}{self._why_stuck(path)}"
                 )
+
+    def _may_have_custom_resources(self, path: str) -> bool:
+        """Whether a collection may still have custom resources of the run. A chaos experiment, say, is gone by now."""
+        if _is_kubernetes_own(Target.of(path).group):
+            return False
+        if self._ending is None:  # every namespace is awaited anyway
+            return True
+
+        try:
+            return bool(self._items(path))
+        except K8shaError:
+            return True
 
     def _delete_early(self, paths: Iterable[str]) -> None:
         """Deletes the objects whose finalizers need other objects, and waits until they are gone."""

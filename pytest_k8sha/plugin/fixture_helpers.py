@@ -47,6 +47,8 @@ def fresh_namespace(session: Session, cluster: Cluster, item: Any, name: str = "
     case = case_of(item) if item else None
     if case and case.cluster in {"", cluster.name}:
         case.namespaces.append(name)
+    if case and case.spec is None and case.cluster != cluster.name:
+        case.used.setdefault(cluster.name, {})[name] = None
 
     yield name
     try:
@@ -118,6 +120,7 @@ class Applier:
             namespace=own_namespace,
             values=values,
             client=self._cluster.client,
+            check_arguments=True,
         )
         objects = manifests.in_order(documents)
         if images:
@@ -222,10 +225,15 @@ def examine(session: Session, case: Case) -> diagnostics.Diagnosis | None:
 
 
 def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnosis]:
-    """Like `examine`, but for each cluster that a fleet-wide test has used."""
+    """Like `examine`, but for each cluster that a test has used through the fleet."""
     diagnoses = {}
     for name in dict.fromkeys([*case.used, *case.forwarded]):
-        if name in session.fleet and not session.dead(name):
+        if name == case.cluster or name not in session.fleet:
+            continue
+
+        if case.spec is None:  # a check may stop a cluster on purpose
+            session.suspect(name)
+        if not session.dead(name):
             forwarded = case.forwarded.get(name, [])
             diagnoses[name] = diagnostics.collect(
                 session.fleet[name], case.namespaces_on(name), forwarded=forwarded

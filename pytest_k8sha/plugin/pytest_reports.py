@@ -84,7 +84,7 @@ def add_fleet_diagnostics(
         for title, rows in diagnosis.data.items():
             stored[f"{name}: {title}"] = rows
 
-        if diagnosis.with_log and not explained:
+        if diagnosis.with_log and not (case.explained or explained):
             heading = f"k8sha: anomalies on cluster {name}"
             report.sections.append((heading, printable(diagnosis.with_log)))
 

@@ -300,7 +300,7 @@ class ClusterInTest:
         # pytest hides the log of a test that passes, which would leave the delay unexplained.
         for row in not_ready:
             self.session.progress.say(
-                f"{self.cluster.name}: connecting although {row['workload']} is not ready; "
+                f"{self.cluster.name}: continuing although {row['workload']} is not ready; "
                 "if that is intended, pass wait_ready=False to skip the wait"
             )
 

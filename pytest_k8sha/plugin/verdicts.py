@@ -298,7 +298,7 @@ class Verdicts:
         session = self.session
         # The error of a wait already shows the object and its log.
         explained = isinstance(error, (WaitFailed, WaitTimeout))
-        if case.everywhere:
+        if case.used or case.forwarded:
             pytest_reports.add_fleet_diagnostics(session, case, report, result, explained=explained)
 
         if not case.cluster or not session.begun or session.dead(case.cluster):

@@ -120,3 +120,57 @@ def test_the_example_operator_on_two_workers(real: Inner) -> None:
     real.run("--dist=each", workers=2).assert_outcomes(passed=8)
     assert len((real.pytester.path / "installed").read_text().split()) == 1
     assert real.left() == []
+
+
+def test_waits_and_lists_pass_only_with_evidence(real: Inner) -> None:
+    real.write((Path(__file__).parent / "data" / "waiting_verbs.py").read_text())
+
+    real.run(apart=True).assert_outcomes(passed=22)
+
+
+TWO_CLUSTERS = """
+def names(fleet):
+    return [cluster.namespace for cluster in fleet.values()]
+
+@pytest.fixture(scope="module")
+def of_module(fleet):
+    return names(fleet)
+
+def test_each_scope_has_one_name(fleet, namespace, of_module):
+    of_run = fleet["local"].once("names", lambda: names(fleet))
+    of_run += fleet["west"].once("names", lambda: names(fleet))
+
+    assert set(names(fleet)) == {namespace}
+    assert len(set(of_module)) == len(set(of_run)) == 1
+    assert len({namespace, *of_module, *of_run}) == 3
+
+def fail_with_objects(fleet):
+    for cluster in fleet.values():
+        body = {"metadata": {"name": f"only-on-{cluster.name}"}}
+        cluster.resource("v1", "ConfigMap").create(body, cluster.namespace)
+    pytest.fail("on purpose")
+
+def test_fails_with_the_fleet(fleet):
+    fail_with_objects(fleet)
+
+def test_fails_with_both_fixtures(cluster, fleet):
+    fail_with_objects(fleet)
+"""
+
+
+def test_a_test_of_two_clusters_has_one_namespace_name_and_the_diagnostics_of_both(
+    real: Inner,
+) -> None:
+    real.write(TWO_CLUSTERS)
+
+    result = real.run(
+        "--k8sha-cluster=local=local", "--k8sha-cluster=west=local,nodes=1", apart=True
+    )
+
+    result.assert_outcomes(passed=2, failed=3)
+    failed = [line for line in real.results().values() if line["verdict"] == "failed"]
+    assert len(failed) == 3
+    for line in failed:
+        assert "only-on-local" in str(line["diagnostics"])
+        assert "only-on-west" in str(line["diagnostics"])
+    assert real.left() == []

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.connection import warm
@@ -22,11 +22,23 @@ ERROR_CHANNEL = 3
 
 @dataclass(frozen=True)
 class Executed:
-    """The result of a command in a container. Empty output with a code of 0 is a valid result."""
+    """The result of a command in a container. It is true if the exit code is 0, even without any output.
+
+    For example::
+
+        archive = cluster.execute("deployment/shop", "tar -c /data")
+        assert archive, archive.stderr
+        Path("data.tar").write_bytes(archive.stdout_bytes)
+    """
 
     code: int
     stdout: str
     stderr: str
+    stdout_bytes: bytes = field(default=b"", repr=False, compare=False)
+    """The exact output. In ``stdout``, bytes that are not UTF-8 are replaced."""
+
+    def __bool__(self) -> bool:
+        return self.code == 0
 
 
 def execute(
@@ -57,7 +69,7 @@ def execute(
         out, err, status = _listen(socket, deadline, command[0], path)
 
     return Executed(
-        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace")
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
     )
 
 
@@ -93,7 +105,7 @@ def upload(
         out, err, status = _listen(socket, deadline, command[0], path)
 
     return Executed(
-        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace")
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"), out
     )
 
 

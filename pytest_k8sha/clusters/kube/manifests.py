@@ -143,6 +143,18 @@ def substitute(value: Any, values: Mapping[str, str]) -> Any:
     return _each(value, replacement) if values else value
 
 
+def placeholders(value: Any) -> set[str]:
+    """Returns the name of each ``${name}`` in a value."""
+    names = set[str]()
+
+    def note(match: re.Match[str]) -> str:
+        names.add(match[2])
+        return match[0]
+
+    _each(value, note)
+    return names
+
+
 def _each(value: Any, replace: Callable[[re.Match[str]], str]) -> Any:
     """Replaces the placeholders in every string and key of a value."""
     if isinstance(value, str):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import condition, group_of, is_ready
-from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath
+from pytest_k8sha.clusters.verbs import custom_readiness, jsonpath, partial_objects
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     """Whether the condition is met, and a description of the current state."""
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+WaitCondition = str | Mapping[str, Any] | Callable[["Object"], Any]
 
 ABSENT = "it does not exist"
 
@@ -42,19 +45,30 @@ class Goal:
     """Whether the object must be ready for use, and not just momentarily."""
 
 
-def parse(text: str | Callable[[Object], Any]) -> Goal:
+def parse(text: WaitCondition) -> Goal:
     """Parses a wait condition.
 
     Accepts the values of `kubectl wait --for` (``create``, ``delete``, ``condition=NAME[=STATUS]``,
-    ``jsonpath={.status.phase}=Bound``), a bare condition name, a field such as ``.status.phase=Bound``, or a function
-    of the object. An empty string means the readiness of the kind.
+    ``jsonpath={.status.phase}=Bound``), a bare condition name, a field such as ``.status.phase=Bound``, a partial
+    object, or a function of the object. An empty string means the readiness of the kind.
 
     Raises `UsageError`.
     """
+    if isinstance(text, Mapping):
+        return matching(text)
+
+    if inspect.iscoroutinefunction(text):  # its result would always be true
+        raise UsageError("a condition cannot be an async function", remedy="define it with def")
     if callable(text):
         from pytest_k8sha.core.condition_source import expression
 
         return Goal(f"satisfies {expression(text)}", _judge_by_function(text))
+
+    if not isinstance(text, str):
+        raise UsageError(
+            f"a condition cannot have the type {type(text).__name__}",
+            remedy="give a string such as Available, a dictionary of fields, or a function of the object",
+        )
 
     phrase = text.strip()
     if phrase in {"", "ready"}:
@@ -78,6 +92,37 @@ def parse(text: str | Callable[[Object], Any]) -> Goal:
         )
 
     return _field(match["path"], match["value"])
+
+
+def matching(partial: Mapping[str, Any], *, ready: bool = False) -> Goal:
+    """Returns the goal that an object has the fields of ``partial``, and with ``ready`` also is ready."""
+    if not partial:
+        remedy = 'give the fields to wait for, or the condition "create"'
+        raise UsageError("an empty dictionary matches every object", remedy=remedy)
+
+    def judge(obj: Object | None) -> Judgement:
+        if obj is None:
+            return False, ABSENT
+
+        difference = partial_objects.difference(partial, obj)
+        if difference:
+            return False, difference
+        if "status" in partial and is_outdated(obj):
+            return False, "its controller has not seen the change yet"
+        return readiness(obj) if ready else (True, "it matches")
+
+    return Goal("matches the partial object", judge, ready=ready)
+
+
+def deletion_of(deleted: Object) -> Goal:
+    """Returns the goal that this object is gone. Another may have its name by then, as in a StatefulSet."""
+
+    def judge(obj: Object | None) -> Judgement:
+        if obj and obj["metadata"].get("uid") != deleted["metadata"].get("uid"):
+            return True, "it was replaced"
+        return _judge_deletion(obj)
+
+    return Goal("is gone", judge, starting=False)
 
 
 def _judge_readiness(obj: Object | None) -> Judgement:

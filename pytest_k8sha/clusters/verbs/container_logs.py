@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.simulated_nodes import require_real_node
-from pytest_k8sha.core.errors import K8shaError, NodesSimulated
+from pytest_k8sha.clusters.verbs.images import containers
+from pytest_k8sha.core.errors import K8shaError, NodesSimulated, UsageError
 from pytest_k8sha.core.safety.secret_masks import Masks
 
 if TYPE_CHECKING:
@@ -32,6 +33,14 @@ def containers_of(pod: Object, name: str = "", *, restarted: bool = False) -> li
         if s.get("restartCount") or not (restarted or (s.get("state") or {}).get("waiting"))
     ]
     return [status["name"] for status in started if name in {"", status["name"]}]
+
+
+def require_container(name: str, obj: Object, pods: list[Object]) -> None:
+    """Raises `UsageError` if neither an object nor its pods have this container. Its log would look empty."""
+    __tracebackhide__ = True
+    declared = {container["name"] for container in containers([obj, *pods])}
+    if declared and name not in declared:
+        raise UsageError("there is no such container", value=name, allowed=declared)
 
 
 def read(client: Client, pod: Object, container: str, **query: Any) -> str:

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, is_serving, labels_of
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    controller,
+    is_being_deleted,
+    is_serving,
+    is_terminated,
+    labels_of,
+    name_of,
+)
 from pytest_k8sha.clusters.kube.selectors import covers, selects
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import ObjectRef
@@ -42,6 +50,29 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
         key=lambda pod: (bool(pod["metadata"].get("deletionTimestamp")), not is_serving(pod))
     )
     return chosen
+
+
+def own_pods(client: Client, obj: Object) -> list[Object]:
+    """Like `pods_of`, but by name, and without pods that are being deleted or belong to another workload. Only a Job
+    keeps the pods that have ended."""
+    pods = [
+        pod for pod in pods_of(client, obj) if _belongs_to(pod, obj) and not is_being_deleted(pod)
+    ]
+    if obj["kind"] not in {"Job", "Pod"}:
+        pods = [pod for pod in pods if not is_terminated(pod)]
+
+    # The length comes first, so that db-10 follows db-9.
+    return sorted(pods, key=lambda pod: (len(name_of(pod)), name_of(pod)))
+
+
+def _belongs_to(pod: Object, obj: Object) -> bool:
+    """Whether a selected pod is the object's own. The pod of a Job, say, can have the labels of a Deployment."""
+    owner = controller(pod)
+    if obj["kind"] == "Deployment":
+        return owner.get("name") == f"{name_of(obj)}-{labels_of(pod).get(HASH)}"
+    if obj["kind"] in {"StatefulSet", "DaemonSet", "ReplicaSet", "Job"}:
+        return bool(owner.get("uid") == obj["metadata"]["uid"])
+    return True
 
 
 def replica_set(client: Client, deployment: Object) -> Object | None:

@@ -26,14 +26,24 @@ class ObjectName:
     kind: str
     name: str
     namespace: str
+    api_version: str = ""
+    """The version in which the object is read; by default the one that the server prefers."""
 
     @classmethod
     def parse(
         cls, client: Client, reference: str | Mapping[str, Any], namespace: str
     ) -> ObjectName:
         """``reference`` is TYPE/NAME, or an object as `apply` returns it. Raises `UsageError`."""
+        if not isinstance(reference, (str, Mapping)):
+            problem = f"one object is expected, not a value of the type {type(reference).__name__}"
+            raise UsageError(problem, remedy="give TYPE/NAME, or one item of what `apply` returned")
+
         if not isinstance(reference, str):
             ref = ObjectRef.of(dict(reference))
+            # Without a name, a request would address all objects of the kind.
+            if not (ref.kind and ref.name):
+                raise UsageError("an object needs kind and metadata.name")
+
             group, slash, _ = ref.api_version.rpartition("/")
             return cls(
                 client,
@@ -72,7 +82,7 @@ class ObjectName:
     def resource(self) -> Resource:
         """The operations on the object's kind. Raises `KindNotServed`."""
         kind = resolve(self.client, self.kind)
-        return self.client.resource(kind.api_version, kind.kind)
+        return self.client.resource(self.api_version or kind.api_version, kind.kind)
 
     def get(self) -> Object:
         """Returns the object. Raises `ApiError` if it does not exist."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import PackageFormat
 from pytest_k8sha.clusters.verbs import programs
+from pytest_k8sha.clusters.verbs.apply_arguments import TrackedValues, check_effect
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -42,17 +43,21 @@ def read(
     namespace: Callable[[], str],
     values: Mapping[str, Any] | None = None,
     client: Requests | None = None,
+    check_arguments: bool = False,
 ) -> list[Manifest]:
     """Returns the objects of all sources in dependency order, or in the given order if all are dictionaries.
 
     A relative path is searched for in ``folders``, in order. ``values`` replace ``${name}`` in files and are the values
     of a chart, which is rendered for the namespace and for the cluster of ``client``. Raises `FileProblems`,
     `ProgramUnavailable` if kustomize or helm is needed but missing, and `ProgramFailed` with their error output.
+
+    With ``check_arguments``, unused values and an empty result are reported; see `check_effect`.
     """
     items = [sources] if isinstance(sources, (Mapping, str, Path)) else list(sources)
     dictionaries = [dict(item) for item in items if isinstance(item, Mapping)]
     objects = list(dictionaries)
     bases = list(folders)
+    texts = TrackedValues()
     plain = list[Path]()
     packages = list[tuple[Path, PackageFormat]]()
     for item in items:
@@ -61,19 +66,25 @@ def read(
 
         path = next((base / item for base in bases if (base / item).exists()), bases[0] / item)
         if any((path / name).is_file() for name in KUSTOMIZATIONS):
-            objects += _kustomization(path, _texts(values))
+            texts.update(_texts(values))
+            objects += _kustomization(path, texts)
         elif package := package_format(path):
             packages.append((path, package))
         else:
             plain.append(path)
 
     if plain:
-        objects += manifests.load(plain, _texts(values))
+        texts.update(_texts(values))
+        objects += manifests.load(plain, texts)
 
     for path, package in packages:
         objects += package.render(
             path, namespace(), values or {}, client=client, applied_with=objects
         )
+
+    if check_arguments:
+        unused = [name for name in values or {} if name not in texts.used]
+        check_effect(objects, unused, [path for path, _ in packages])
 
     if len(items) > len(dictionaries):
         return manifests.in_order(objects)

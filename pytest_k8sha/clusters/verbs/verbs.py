@@ -7,21 +7,25 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, overload
 
 from pytest_k8sha.clusters.kube import simulated_nodes
 from pytest_k8sha.clusters.kube.execute import Executed, execute
 from pytest_k8sha.clusters.kube.forward import Forward
+from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
 from pytest_k8sha.clusters.verbs.applied import AppliedObjects
 from pytest_k8sha.clusters.verbs.http_proxy import HttpProxy
-from pytest_k8sha.clusters.verbs.pods import pods_of
+from pytest_k8sha.clusters.verbs.pods import own_pods, pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
 from pytest_k8sha.clusters.verbs.references import ObjectName
 from pytest_k8sha.clusters.verbs.wait import STEADY, Wait
-from pytest_k8sha.core import clock
+from pytest_k8sha.clusters.verbs.wait_arguments import WaitArguments
+from pytest_k8sha.clusters.verbs.wait_group import await_all
+from pytest_k8sha.core import caller, clock
+from pytest_k8sha.core.blocks import must_enter
 from pytest_k8sha.core.errors import NodesSimulated, UsageError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
@@ -29,6 +33,7 @@ from pytest_k8sha.core.model import Impact
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.clusters.verbs.conditions import WaitCondition
     from pytest_k8sha.clusters.verbs.node_images import NodeImages
     from pytest_k8sha.core.safety.guard import Guard
 
@@ -40,6 +45,7 @@ __tracebackhide__ = True  # pytest shows the line of the test, and not what it c
 START = 120.0
 """The default timeout in seconds for a workload to become ready."""
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
+_SHELL_OPERATORS = frozenset({"|", "||", "&&", ">", ">>", "<", "2>&1"})
 
 
 class _Capabilities(Protocol):
@@ -175,33 +181,109 @@ class Verbs:
         With ``timeout=0`` it does not wait.
         """
         target = self._target(reference, namespace)
+        obj = target.get() if timeout else None
         target.resource.delete(target.name, target.namespace)
-        if timeout:
-            self._wait(target, conditions.parse("delete"), timeout)
+        if obj:
+            self._wait(target, conditions.deletion_of(obj), timeout)
 
+    @overload
     def wait(
         self,
         reference: Reference,
-        condition: str | Callable[[Object], Any] = "",
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+    ) -> Object: ...
+
+    @overload
+    def wait(
+        self,
+        reference: str,
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+        selector: str,
+    ) -> list[Object]: ...
+
+    @overload
+    def wait(
+        self,
+        reference: list[Any] | Path,
+        condition: WaitCondition = ...,
+        namespace: str = ...,
+        *,
+        timeout: float = ...,
+    ) -> list[Object]: ...
+
+    def wait(
+        self,
+        reference: Reference | list[Any] | Path,
+        condition: WaitCondition = "",
         namespace: str = "",
         *,
         timeout: float = START,
-    ) -> Object:
+        selector: str = "",
+    ) -> Object | list[Object]:
         """Waits for an object, which need not exist yet, and returns it::
 
             cluster.wait("deployment/shop")
             cluster.wait("deployment/shop", "Available", timeout=30)
-            cluster.wait("deployment/shop", lambda shop: shop["status"]["readyReplicas"] >= 1)
+            cluster.wait("deployment/shop", {"status": {"readyReplicas": 2}})
+            cluster.wait("pods", selector="app=shop")
 
         By default, waits until it is ready: a workload is rolled out, a Job complete, a claim bound. ``condition``
         may be a value of `kubectl wait --for` (``Available``, ``jsonpath={.status.phase}=Bound``, ``create``,
-        ``delete``) or a function of the object.
+        ``delete``), a dictionary of the fields that it must have, or a function of the object.
+
+        ``reference`` may also be a list, a kind with a label ``selector``, or a YAML file of partial objects as
+        KUTTL has them. There must be at least one object, all must meet their conditions at the same time, and the
+        result is a list.
 
         Raises `WaitFailed` as soon as the condition can no longer be met, such as when an image does not exist, or
         else `WaitTimeout`. Both report what blocks the object.
         """
+        resolve = partial(self._target, namespace=namespace)
+        arguments = WaitArguments(condition, resolve, self._new_wait)
+        if selector:
+            arguments.add_selected(reference, selector)
+        else:
+            arguments.add(reference)
+
+        if timeout == START and arguments.timeout:
+            timeout = arguments.timeout
+
+        objects = []
+        for wait, look in await_all(arguments.waits, timeout):
+            objects.append(look.obj or {})
+            if look.obj and wait.goal.ready:
+                self.applied_objects.discard(look.obj)
+                arguments.warn_about_ignored_fields(wait, look.obj)
+        return objects if arguments.returns_list else objects[0]
+
+    def pods(
+        self, reference: Reference, namespace: str = "", *, wait_ready: bool = True
+    ) -> list[Object]:
+        """Returns the pods of a workload, a Job or a Service by name, without those that are being deleted::
+
+            for pod in cluster.pods("deployment/shop"):
+                assert cluster.execute(pod, "cat /etc/hostname")
+
+        It first waits for the workloads that the test has applied, unless ``wait_ready`` is false. Raises
+        ``AssertionError`` if there is no pod, unless the workload is scaled to zero.
+        """
         target = self._target(reference, namespace)
-        return self._wait(target, conditions.parse(condition), timeout) or {}
+        if wait_ready:
+            self.await_before_forward(START)
+
+        obj = target.get()
+        pods = own_pods(self.client, obj)
+
+        # A loop over no pods would assert nothing.
+        if not pods and value_at(obj, "spec.replicas") != 0:
+            raise AssertionError(f"{target} has no pod on cluster {self.name}")
+        return pods
 
     def execute(
         self,
@@ -216,13 +298,14 @@ class Verbs:
         """Runs a command in a pod of the object, and returns ``code``, ``stdout`` and ``stderr``::
 
             result = cluster.execute("deployment/shop", "cat /etc/hostname")
-            assert result.code == 0, result.stderr
+            assert result, result.stderr
 
-        A string is split using shell syntax, but no shell runs.
+        A string is split using shell syntax, but no shell runs. The result is false if the command failed.
+        ``stdout_bytes`` has binary output.
         """
         self.require_real_pods("execute")
+        argv = _command_arguments(command)
         pod = self._running_pod(self._target(reference, namespace))
-        argv = shlex.split(command) if isinstance(command, str) else command
         meta = pod["metadata"]
         return execute(
             self.client,
@@ -252,7 +335,12 @@ class Verbs:
         from before the last restart.
         """
         self.require_real_pods("logs")
-        obj = self._target(reference, namespace).get()
+        target = self._target(reference, namespace)
+        obj = target.get()
+        pods = pods_of(self.client, obj)
+        if container:
+            container_logs.require_container(container, obj, pods)
+
         query = {
             "tailLines": tail,
             "sinceSeconds": since and max(1, round(since)),
@@ -260,9 +348,12 @@ class Verbs:
         }
 
         logs = []
-        for pod in pods_of(self.client, obj):
+        for pod in pods:
             for name in container_logs.containers_of(pod, container, restarted=previous):
                 logs.append(container_logs.read(self.client, pod, name, **query))
+
+        if not (logs or previous or caller.is_polling()):
+            caller.warn(f"`logs` has read nothing, because no container of {target} has started")
         return "".join(logs)
 
     def events(self, reference: Reference | None = None, namespace: str = "") -> list[Object]:
@@ -283,8 +374,10 @@ class Verbs:
         fields = f"involvedObject.name={name}" if name else None
         events = self.client.resource("v1", "Event").list(where, fields=fields)
         if reference is not None:
-            kind = self._target(reference, namespace).resource.kind.kind
+            kind = target.resource.kind.kind
             events = [event for event in events if event["involvedObject"].get("kind") == kind]
+            if not (events or caller.is_polling() or target.find()):
+                caller.warn(f"`events` has found nothing, and {target} does not exist")
         return sorted(events, key=_last_seen)
 
     def forward(
@@ -317,7 +410,8 @@ class Verbs:
 
         if wait_ready:
             self.await_before_forward(deadline.left)
-        return _forwarded(partial(PortForward, connect, local_port), scheme)
+        listen = partial(PortForward, connect, local_port)
+        return must_enter("cluster.forward", _forwarded(listen, scheme))
 
     def proxy(
         self,
@@ -342,7 +436,8 @@ class Verbs:
 
         if wait_ready:
             self.await_before_forward(deadline.left)
-        return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
+        listen = partial(HttpProxy, partial(self._connector, target))
+        return must_enter("cluster.proxy", _forwarded(listen, "http"))
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
         """Returns a function that opens a port-forward to the pod that currently serves the
@@ -385,16 +480,26 @@ class Verbs:
         With ``timeout=0`` it does not wait.
         """
         target = self._target(reference, namespace)
+        obj = target.get()
+
+        # The API server would accept the patch, and no pod would be replaced.
+        keeps_its_pods = obj["kind"] in {"ReplicaSet", "ReplicationController"}
+        if keeps_its_pods or not value_at(obj, "spec.template"):
+            remedy = "name a Deployment, a StatefulSet or a DaemonSet"
+            raise UsageError("this object cannot be restarted", value=str(target), remedy=remedy)
+
         template = {"metadata": {"annotations": {RESTARTED: clock.wall().isoformat()}}}
         target.resource.patch(target.name, {"spec": {"template": template}}, target.namespace)
         if timeout:
             self._wait(target, conditions.parse(""), timeout)
 
-    def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
+    def _new_wait(self, target: ObjectName, goal: conditions.Goal) -> Wait:
         # Simulated pods do not crash.
         steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY
-        wait = Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
-        obj = wait.run(timeout)
+        return Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
+
+    def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
+        obj = self._new_wait(target, goal).run(timeout)
         if obj and goal.ready:
             self.applied_objects.discard(obj)
         return obj
@@ -422,6 +527,21 @@ class Verbs:
 def _forwarded(listen: Callable[[], PortForward], scheme: str) -> Iterator[str]:
     with listen() as listening:
         yield f"{scheme}://{HOST}:{listening.port}"
+
+
+def _command_arguments(command: str | Sequence[str]) -> Sequence[str]:
+    """Returns the program and the arguments of a command. Raises `UsageError` if it is empty."""
+    argv = shlex.split(command) if isinstance(command, str) else command
+    if not argv:
+        raise UsageError("the command is empty")
+
+    # `echo 1 > file` succeeds, and writes no file.
+    if isinstance(command, str) and _SHELL_OPERATORS.intersection(argv, command.split()):
+        caller.warn(
+            "`execute` runs no shell, so an operator such as > or | is only an argument; "
+            'pass ["sh", "-c", COMMAND] to use a shell'
+        )
+    return argv
 
 
 def _last_seen(event: Object) -> str:

@@ -31,6 +31,8 @@ RECENT = 10.0
 """Seconds of readiness after which a pod is considered stable."""
 NEVER = "2000-01-01T00:00:00Z"
 
+GROWTH = 1.15
+"""The interval between observations grows slowly, since most pods start within a few seconds."""
 SHOWN = 5
 """The maximum number of failures in a message."""
 
@@ -74,15 +76,15 @@ class Wait:
         Raises `WaitFailed` if the condition can no longer be met, or `WaitTimeout`. Both report what blocks the object.
         """
         return eventually(
-            self._look,
+            self.look,
             what=f"{self.target} {self.goal.description}",
             timeout=timeout,
-            growth=1.15,  # most pods start within a few seconds
+            growth=GROWTH,
             accept=lambda look: look.reached,
-            describe=self._describe,
+            describe=self.describe,
         ).obj
 
-    def _look(self) -> Look:
+    def look(self) -> Look:
         """Reads and judges the object once. Raises `WaitFailed` if a failure has become permanent."""
         try:
             obj = self.target.find()
@@ -92,6 +94,10 @@ class Wait:
             self.client.discovery.forget()  # a CustomResourceDefinition may add the kind later
             return Look(*self.goal.judge(None))
 
+        return self.judge(obj)
+
+    def judge(self, obj: Object | None) -> Look:
+        """Like `look`, for an object that has just been read."""
         reached, state = self.goal.judge(obj)
         if not reached:
             self._ready_since = None
@@ -148,7 +154,7 @@ class Wait:
             self.client, self.target.namespace, look.pods, failure.pod, failure.container
         )
 
-    def _describe(self, look: Look) -> str:
+    def describe(self, look: Look) -> str:
         """Describes the state and the failures, with the log of the first failure that has one."""
         lines = [look.state, *(str(failure) for failure in look.failures[:SHOWN])]
         if len(look.failures) > SHOWN:

@@ -1,0 +1,50 @@
+"""The user's code that has called the API: its folder, and warnings about its calls."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+_PACKAGE = "pytest_k8sha."
+
+
+def folder() -> Path:
+    """Returns the folder of the calling file, where relative paths start."""
+    return Path(_user_frame().f_code.co_filename).parent
+
+
+def is_polling() -> bool:
+    """Whether `eventually` repeats the call, so that an empty result is expected at first."""
+    return any(is_internal(frame) and frame.f_code.co_name == "eventually" for frame in _frames())
+
+
+def is_internal(frame: FrameType) -> bool:
+    return str(frame.f_globals.get("__name__")).startswith(_PACKAGE)
+
+
+def warn(message: str) -> None:
+    """Warns about the calling line. It is for a likely mistake that a correct test can also contain."""
+    frame = _user_frame()
+    filename = frame.f_code.co_filename
+    try:
+        warnings.warn_explicit(message, UserWarning, filename, frame.f_lineno)
+    except UserWarning as warning:
+        # A filter such as `-W error` raised it. Correct tests must keep passing, so it is only shown.
+        warnings.showwarning(warning, UserWarning, filename, frame.f_lineno)
+
+
+def _user_frame() -> FrameType:
+    return next(frame for frame in _frames() if not is_internal(frame))
+
+
+def _frames() -> Iterator[FrameType]:
+    frame: FrameType | None = sys._getframe(1)  # noqa: SLF001 - documented, despite its name
+    while frame:
+        yield frame
+        frame = frame.f_back
