@@ -384,14 +384,12 @@ def _extras() -> Iterator[Item]:
     """Lists the optional pytest plugins. A missing one is not a problem."""
     from importlib.util import find_spec
 
-    for module, extra, use in (
-        ("xdist", "xdist", "pytest -n, tests in parallel"),
-        ("pytest_html", "html", "pytest --html, verdicts in the pytest-html report"),
-    ):
-        installed = find_spec(module) is not None
-        description = f"installed: {use}" if installed else f"not installed: {use}"
-        remedy = "" if installed else commands.command("pip install pytest-{}", extra)
-        yield Item("extras", extra, GOOD, description, remedy)
+    use = "pytest -n, tests in parallel"
+    if find_spec("xdist"):
+        yield Item("extras", "xdist", GOOD, f"installed: {use}", "")
+    else:
+        remedy = commands.command("pip install pytest-xdist")
+        yield Item("extras", "xdist", GOOD, f"not installed: {use}", remedy)
 
 
 def probe(settings: Settings, registry: Registry, order: Any) -> dict[str, dict[str, Any]]:

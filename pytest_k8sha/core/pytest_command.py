@@ -24,7 +24,9 @@ HYPOTHESIS_PLUGIN = "hypothesispytest"
 """No bundled check needs it, and it spends a third of a second on imports at the end of each run."""
 MEMORY_PLUGIN = "pytest_k8sha.plugin.memory"
 """Frees memory during a run of the bundled checks, and saves the garbage collection at its end."""
-UNUSED_BY_CHECKS = ("unittest", "xdist", "xdist.looponfail")
+HTML_PLUGINS = ("html", "html_fixtures", "metadata")
+"""pytest-html and its dependency. They import a template engine at the start of each run."""
+UNUSED_BY_CHECKS = ("unittest", "xdist", "xdist.looponfail", *HTML_PLUGINS)
 """The plugins that the built-in checks do not need in a run without workers. Disabling them saves their imports."""
 
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import commands, processes
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.pytest_command import (
+    HTML_PLUGINS,
     HYPOTHESIS_PLUGIN,
     disable_plugins,
     inherited_environment,
@@ -109,7 +110,7 @@ def _command(context: Context, step: Step, references: list[str], folder: Path) 
         ini = folder / "pytest.ini"
         ini.write_text("[pytest]\n")
         rootdir = bundled("suites").parent
-        arguments += disable_plugins(HYPOTHESIS_PLUGIN)
+        arguments += disable_plugins(HYPOTHESIS_PLUGIN, *HTML_PLUGINS)
 
     if drill.clusters:
         fleet_file = folder / "fleet.json"

@@ -46,6 +46,10 @@ def pytest_addhooks(pluginmanager: pytest.PytestPluginManager) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for marker in MARKERS:
         config.addinivalue_line("markers", marker)
+    if config.getoption("htmlpath", default=None):
+        from pytest_k8sha.plugin.html_page import NAME, PageReference
+
+        config.pluginmanager.register(PageReference(), NAME)
     if named(config):
         from pytest_k8sha.plugin.activation import activate
 

@@ -16,6 +16,8 @@ _TEXTS = frozenset(
 )
 _TEXTS |= {"object", "related", "location", "replay", "no_fix_reason"}
 """The fields of a result, and of a finding, whose text comes from the test."""
+_TIMELINE_TEXTS = frozenset({"subject", "target", "broken", "name", "said", "reason"})
+"""The same for a timeline, which quotes the errors of requests and writes."""
 _NOT_TEXT = frozenset({"path", "style"})
 """The attributes of pytest's traceback objects that pytest evaluates."""
 
@@ -47,6 +49,13 @@ def mask_result(result: dict[str, Any], mask: Callable[[str], str]) -> None:
     """Masks secrets in the result of a user's test, in place."""
     for record in (result, *result["findings"]):
         record.update({key: _masked(record[key], mask) for key in _TEXTS & record.keys()})
+
+    for timeline in result.get("timelines", ()):
+        parts = [timeline]
+        for key in ("faults", "windows", "objective"):
+            parts += timeline.get(key, ())
+        for part in parts:
+            part.update({key: _masked(part[key], mask) for key in _TIMELINE_TEXTS & part.keys()})
 
 
 def _masked(value: Any, mask: Callable[[str], str]) -> Any:

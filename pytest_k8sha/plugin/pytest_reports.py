@@ -125,6 +125,8 @@ def add_properties(case: Case, report: pytest.TestReport, result: dict[str, Any]
     for key in ("check", "cluster", "severity", "impact"):
         if result[key]:
             properties.append((f"k8sha.{key}", result[key]))
+    if result.get("clusters"):
+        properties.append(("k8sha.clusters", ", ".join(result["clusters"])))
     if result.get("on_copy"):
         properties.append(("k8sha.on_copy", "true"))
     if result["controls"]:

@@ -63,10 +63,10 @@ def register(session: Session) -> None:
         use_worksteal(session)
         manager.register(Controller(session), "k8sha-controller")
 
-    if manager.hasplugin("html"):
-        from pytest_k8sha.plugin.html import Html
+    if session.config.getoption("htmlpath", default=None):
+        from pytest_k8sha.plugin import html
 
-        manager.register(Html(), "k8sha-html")
+        html.register(results)
 
 
 def _connect_clusters_to_tests(session: Session) -> None:

@@ -55,6 +55,8 @@ class Results:
         self.problem = ""
         """Why the record or the report could not be written."""
         self.report: Path | None = None
+        self.html_page: Path | None = None
+        """The page of pytest-html. It links to the report, so a run without an output folder writes one beside it."""
         self.model: ReportModel | None = None
         self._record: Record | None = None
         self._ran = False
@@ -70,6 +72,18 @@ class Results:
     def path(self) -> Path | None:
         """The path of the record; None if it is deleted with the run's folder."""
         return self.session.options.record
+
+    @property
+    def planned_report(self) -> Path | None:
+        """The file that `end` will write the report to; None if the run has no record yet, or wants no report."""
+        if self._record is None or self.session.config.pluginmanager.is_blocked(REPORT):
+            return None
+
+        out = self.session.options.out
+        page = self.html_page
+        if out and out / "index.html" != page:
+            return out / "index.html"
+        return page.with_name(f"{page.stem}-k8sha.html") if page else None
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self) -> None:
@@ -242,17 +256,18 @@ class Results:
             return
 
         self._write_last_lines(status, interrupted=interrupted)
+        report = self.planned_report
         record = self._record
         self._record = None
         if record is None:
             return
 
         record.close()
-        if not self.path or self.session.config.pluginmanager.is_blocked(REPORT):
+        if not (self.path or report) or self.session.config.pluginmanager.is_blocked(REPORT):
             return
 
         try:
-            self._write_report(record.path)
+            self._write_report(record.path, report)
         except Exception as error:  # noqa: BLE001 - a report error must not change the verdicts
             state = self.problem or "the record is complete"
             self.problem = f"the report could not be generated: {error}; {state}"
@@ -279,16 +294,17 @@ class Results:
             end["unread"] = self._unread
         self._write("run.end", end)
 
-    def _write_report(self, record: Path) -> None:
-        """Reads the record for the terminal summary, and writes the HTML report if the run has an output folder."""
+    def _write_report(self, record: Path, report: Path | None) -> None:
+        """Reads the record for the terminal summary, and writes the HTML report if it has a path."""
         from pytest_k8sha import reports
 
         self.model = reports.load([record])
-        out = self.session.options.out
-        if out:
+        if report:
             with self.session.progress.during("writing the report"):
                 earlier = self._compared_records()
-                self.report = reports.make([record], out, model=self.model, earlier=earlier)
+                self.report = reports.make(
+                    [record], report.parent, model=self.model, earlier=earlier, name=report.name
+                )
 
     def _compared_records(self) -> list[Path]:
         records = []
@@ -328,15 +344,22 @@ class Results:
         start["salt"] = salt()
         return start
 
-    def _describe(self, name: str) -> None:
-        """Writes the record line of a cluster once, before its first result."""
-        if not name or name in self._described or not self.session.begun:
-            return
+    def facts_of(self, name: str) -> dict[str, Any]:
+        """Returns what the set-up of a cluster found, such as its version. Empty if it was not set up."""
+        if not self.session.begun:
+            return {}
 
         path = self.session.folder.path / f"ready-{name}.json"
-        if path.exists():
+        return dict(json.loads(path.read_text())["facts"]) if path.exists() else {}
+
+    def _describe(self, name: str) -> None:
+        """Writes the record line of a cluster once, before its first result."""
+        if not name or name in self._described:
+            return
+
+        facts = self.facts_of(name)
+        if facts:
             self._described.add(name)
-            facts = json.loads(path.read_text())["facts"]
             self._uids[name] = facts.get("source_uid") or facts["uid"]
             self._write("cluster", facts)
 

@@ -10,6 +10,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.pytest_command import TODO_LIST_PLUGIN
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.plugin.failure_text import Body
+from pytest_k8sha.plugin.objective_lines import objective_lines
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.results import Results
@@ -93,6 +94,10 @@ class Terminal:
         """Prints the section on clusters: the overview of the record if there is one, and otherwise a table."""
         tr.write_sep("=", "clusters (k8sha)")
         results = self.results
+        for result in results.results:
+            for verdict, text in objective_lines(result):
+                tr.write_line(text, **_MARKUP.get(verdict, {}))
+
         closing = []
         if results.model and results.model.carried_over:
             count = f"{results.model.carried_over} of {len(results.model.results)}"

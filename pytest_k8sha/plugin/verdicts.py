@@ -244,6 +244,9 @@ class Verdicts:
             **stored_findings.judge_fields(case, all_passed=self.session.options.filtered),
         }
 
+        if case.everywhere:
+            fields["clusters"] = list(self.session.names)
+
         # "unfinished" says why the check did not reach all of its subjects, and is empty if it did.
         if case.judged and verdict is Verdict.FAILED:
             fields["unfinished"] = case.judge.unfinished(error)

@@ -32,11 +32,12 @@ def make(
     model: ReportModel | None = None,
     earlier: Iterable[Path] | ReportModel = (),
     exceptions: Exceptions | None = None,
+    name: str = "index.html",
 ) -> Path:
     """Writes ``out/index.html`` from one or many records, atomically, and returns its path.
 
     Pass ``model`` if the records are already loaded. ``earlier`` are the records of a previous run to compare with,
-    or its model. ``exceptions`` are those that were applied to the ``model``.
+    or its model. ``exceptions`` are those that were applied to the ``model``. ``name`` replaces ``index.html``.
 
     Raises `UsageError` when a record cannot be read, `EnvironmentFailure` when the report cannot be written.
     """
@@ -49,7 +50,7 @@ def make(
     if not isinstance(earlier, ReportModel) and (paths := list(earlier)):
         before = load(paths)
 
-    return write(render(now, compare(now, before) if before else None, exceptions), out)
+    return write(render(now, compare(now, before) if before else None, exceptions), out, name)
 
 
 def as_json(

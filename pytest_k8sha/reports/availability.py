@@ -32,6 +32,13 @@ class Course:
     verdict: Verdict
     picture: Picture | None = None
 
+    @classmethod
+    def of(cls, result: Result, line: Timeline) -> Course:
+        """Returns a probe with the worst verdict of its objective. One without an objective is sorted by the verdict
+        of its result, and shows none."""
+        verdicts = {clause.verdict for clause in line.objective} or {result.verdict}
+        return cls(result, line, next(v for v in WORST_FIRST if v in verdicts))
+
     @property
     def what(self) -> str:
         """The faults in a few words."""
@@ -66,14 +73,17 @@ class Section:
     omitted: int = 0
 
 
-def section(results: Iterable[Result]) -> Section | None:
-    """Builds the section from the availability suite and any other result with a probe. None if there are none."""
+def section(results: Iterable[Result], *, shown_elsewhere: Iterable[Result] = ()) -> Section | None:
+    """Builds the section from the availability suite and any other result with a probe. None if there are none.
+
+    The results that are ``shown_elsewhere`` only count for the pass rate.
+    """
     relevant = [result for result in results if result.suite == SUITE or result.timelines]
     if not relevant:
         return None
 
     courses = [
-        _course(result, Timeline.read(data)) for result in relevant for data in result.timelines
+        Course.of(result, Timeline.read(data)) for result in relevant for data in result.timelines
     ]
     courses.sort(
         key=lambda c: (
@@ -86,6 +96,7 @@ def section(results: Iterable[Result]) -> Section | None:
     for course in courses[:DRAWN]:
         course.picture = draw(course.line)
 
+    relevant += [result for result in shown_elsewhere if result.timelines]
     totals = Totals.of(relevant)
     return Section(
         totals=totals,
@@ -94,12 +105,6 @@ def section(results: Iterable[Result]) -> Section | None:
         courses=courses[:LISTED],
         omitted=max(0, len(courses) - LISTED),
     )
-
-
-def _course(result: Result, line: Timeline) -> Course:
-    """Returns a probe with the worst verdict of its objective's clauses, or that of its result if it has none."""
-    verdicts = {clause.verdict for clause in line.objective} or {result.verdict}
-    return Course(result, line, next(v for v in WORST_FIRST if v in verdicts))
 
 
 def advice(totals: Totals) -> str:

@@ -22,7 +22,7 @@ from pytest_k8sha.core import clock, commands, files
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.reports import copies, labels, prerequisites, searches, skipped
+from pytest_k8sha.reports import copies, labels, prerequisites, searches, skipped, user_tests
 from pytest_k8sha.reports.availability import section
 from pytest_k8sha.reports.dependencies import drawing
 from pytest_k8sha.reports.dependencies import text as map_text
@@ -156,6 +156,7 @@ def render(
         if graph.edges or graph.gaps or graph.unresolved
     }
     tables = drawn(model.results)
+    tests, other_results = user_tests.split(model.results)
 
     template = _environment().get_template("report.html.j2")
     return template.render(
@@ -173,7 +174,10 @@ def render(
         skipped=skipped.results(model),
         tables=tables,
         searches=_search_tables(tables),
-        availability=section(model.results),
+        tests=tests,
+        further_tests=sum(map(user_tests.is_user_test, other_results)),
+        has_checks=any(result.check for result in model.results),
+        availability=section(other_results, shown_elsewhere=[test.result for test in tests]),
         exceptions=exceptions,
         anchor_of=anchors.get,
         answers=answer.answers(model),
@@ -238,6 +242,11 @@ def document(template: str, footer: str, **context: Any) -> str:
     return _environment().get_template(f"print/{template}.html.j2").render(context)
 
 
+def fragment(template: str, **context: Any) -> str:
+    """Renders a part of another page, with the report's escaping and filters."""
+    return _environment().get_template(template).render(context)
+
+
 def render_summary(model: ReportModel, comparison: Comparison | None = None) -> str:
     """Returns the printable summary: the outcome, the to-do list, the totals and the failed checks."""
     run_ids = [run.id for run in model.current_runs]
@@ -258,9 +267,9 @@ def render_summary(model: ReportModel, comparison: Comparison | None = None) -> 
     )
 
 
-def write(page: str, out: Path) -> Path:
-    """Writes ``out/index.html`` atomically."""
-    path = out / "index.html"
+def write(page: str, out: Path, name: str = "index.html") -> Path:
+    """Writes the page into the folder ``out``, atomically."""
+    path = out / name
     try:
         out.mkdir(parents=True, exist_ok=True)
         files.write(path, page, mode=0o644)

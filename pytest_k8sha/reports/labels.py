@@ -53,6 +53,13 @@ def listed(names: Sequence[str], limit: int = 4) -> str:
     return f"{', '.join(shown[:-1])} and {shown[-1]}"
 
 
+def judged_on(cluster: ClusterView) -> str:
+    """Like `judged`, for the results of one cluster."""
+    if cluster.only_in_fleet:
+        return "tested as part of the fleet"
+    return judged(cluster.totals, cluster.unjudged)
+
+
 def judged(totals: Totals, further: int = 0) -> str:
     """Returns a summary such as ``42 of 88 checked, all passed``. ``further`` counts tests without a result."""
     total = totals.total + further
@@ -204,6 +211,7 @@ def _failed(model: ReportModel) -> str:
 def passing_clusters(model: ReportModel) -> str:
     """Returns a clause such as ``; west passed``. Empty if no cluster passed all checks that were evaluated."""
     passing = [c for c in model.shown_clusters if c.name and 0 < c.totals.passed == c.totals.rated]
+    passing = [cluster for cluster in passing if not cluster.failed_in_fleet]
     if not passing:
         return ""
     return f"; {_clusters([_called(cluster) for cluster in passing], model)} passed"
@@ -242,6 +250,9 @@ def advice(cluster: ClusterView) -> str:
 
     A critical failure outweighs a good rate. The text mentions it if inconclusive results lower the rate.
     """
+    if cluster.only_in_fleet:
+        return "Its results are those across clusters."
+
     totals = cluster.totals
     if totals.accepted and totals.accepted == totals.failed and not totals.inconclusive:
         return "Only accepted findings are left. Fix them before their exceptions expire."

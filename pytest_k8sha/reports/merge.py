@@ -262,8 +262,20 @@ class _Merger:
         views = []
         for name in names:
             uids = tuple(self.uids.get(name, ()))
-            views.append(ClusterView(name, by_cluster.get(name, []), facts.get(name, {}), uids))
+            view = ClusterView(name, by_cluster.get(name, []), facts.get(name, {}), uids)
+            view.fleet_results = self._fleet_results(view, by_cluster.get("", []))
+            views.append(view)
         return views
+
+    def _fleet_results(self, cluster: ClusterView, unassigned: list[Result]) -> list[Result]:
+        """Returns those of the results without a single cluster whose test used this one."""
+        is_recorded = any(result.clusters for result in unassigned)
+        if is_recorded or cluster.results or not cluster.facts:
+            return [result for result in unassigned if cluster.name in result.clusters]
+
+        # Earlier releases did not record that. A cluster without results was started for the tests of its fleet.
+        runs = {run.id for run in self.runs if cluster.name in run.clusters}
+        return [result for result in unassigned if result.run in runs]
 
     def _set_aside(self, results: list[Result]) -> tuple[list[Result], list[Result]]:
         """Returns the results that reports show, and those of absent systems."""

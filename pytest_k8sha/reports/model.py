@@ -204,6 +204,8 @@ class Result:
     """None if the result passed or failed, and in the records of earlier releases."""
     unread: Annotated[dict[str, str] | None, Else(None)] = field(default=None, kw_only=True)
     """The resources that its run could not list on its cluster, with the reason. None if the record does not say."""
+    clusters: Texts = field(default=(), kw_only=True)
+    """The clusters of a test that uses the whole fleet. Empty in the records of earlier releases."""
 
     @property
     def selection(self) -> Selection:
@@ -317,6 +319,19 @@ class ClusterView:
     uids: tuple[str, ...] = ()
     unnamed_label: str = field(default="across clusters", kw_only=True)
     """The label of the results that belong to no single cluster."""
+    fleet_results: list[Result] = field(default_factory=list, kw_only=True)
+    """The results of tests that used it together with other clusters. They do not count in its totals."""
+
+    @property
+    def failed_in_fleet(self) -> bool:
+        return any(r.verdict is Verdict.FAILED and not r.accepted for r in self.fleet_results)
+
+    @property
+    def only_in_fleet(self) -> bool:
+        """Whether it was tested, but only together with other clusters."""
+        if self.totals.rated or self.problem:
+            return False
+        return bool(Totals.of(self.fleet_results).rated)
 
     @property
     def label(self) -> str:

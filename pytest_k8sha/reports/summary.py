@@ -13,7 +13,7 @@ from pytest_k8sha.reports import copies, legacy_findings, missing_rights, skippe
 from pytest_k8sha.reports.labels import (
     first_seen,
     headline,
-    judged,
+    judged_on,
     listed,
     plural,
     unjudged_critical,
@@ -112,7 +112,7 @@ def verdicts(cluster: ClusterView) -> str:
         (cluster.unjudged, "not run"),
     ]
     counts = ", ".join(f"{count:,} {label}" for count, label in rest if count)
-    return judged(totals, cluster.unjudged) + (f"; {counts}" if counts else "")
+    return judged_on(cluster) + (f"; {counts}" if counts else "")
 
 
 def left_out(model: ReportModel, n: int = REASONS) -> list[str]:

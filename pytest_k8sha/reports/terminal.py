@@ -17,7 +17,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.reports import copies, gaps, summary
 from pytest_k8sha.reports.fix_plan import can_be_printed
-from pytest_k8sha.reports.labels import headline, judged, plural
+from pytest_k8sha.reports.labels import headline, judged, judged_on, plural
 from pytest_k8sha.reports.overview import releases
 from pytest_k8sha.reports.overview.changes import accepted, changes
 from pytest_k8sha.reports.overview.entries import COMMAND_ROWS as COMMAND_ROWS
@@ -273,7 +273,7 @@ class Overview:
             rest = shown[CLUSTERS - 1 :]
             shown = shown[: CLUSTERS - 1]
 
-        lines = [cut(c.label, 1, f": {judged(c.totals, c.unjudged)}") for c in shown]
+        lines = [cut(c.label, 1, f": {judged_on(c)}") for c in shown]
         if rest:
             totals = Totals.of(result for cluster in rest for result in cluster.results)
             not_run = sum(cluster.unjudged for cluster in rest)

@@ -84,6 +84,31 @@ class Clause:
 
 
 @dataclass(frozen=True)
+class AnsweredSpan:
+    """A time in which one cluster answered the requests."""
+
+    name: Text
+    start: Finite
+    end: Finite
+
+
+@dataclass(frozen=True)
+class ReadBack:
+    """What became of the acknowledged writes. ``lost_spans`` are the times in which the lost ones were acknowledged."""
+
+    acknowledged: int
+    lost: int
+    corrupt: Count
+    read_from: Text
+    read_at: Number
+    lost_spans: Annotated[tuple[Pair, ...], Else(())]
+
+    def __str__(self) -> str:
+        text = f"{self.lost:,} of {self.acknowledged:,} writes lost"
+        return f"{text}, {self.corrupt:,} corrupt" if self.corrupt else text
+
+
+@dataclass(frozen=True)
 class Timeline:
     """What one probe saw. Times are in seconds from its first success on."""
 
@@ -112,6 +137,10 @@ class Timeline:
     missed: _Numbered
     file: Text
     digest: Text
+    answered: Annotated[tuple[Annotated[AnsweredSpan, Else()], ...], Else(())] = ()
+    """Only for traffic with a standby."""
+    writes: Annotated[ReadBack | None, Else(None)] = None
+    """Only for continuous writes that were read back."""
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Timeline:
@@ -132,6 +161,22 @@ class Timeline:
         return self.outcomes.get("missed", 0)
 
     @property
+    def is_of_writes(self) -> bool:
+        """Whether it shows continuous writes, also if they could not be read back."""
+        figures = {*self.figures, *(clause.figure for clause in self.objective)}
+        return self.writes is not None or bool(figures & {"rpo", "lost_writes"})
+
+    def outcome_of(self, clause: Clause) -> str:
+        """Returns what was measured for one of its clauses."""
+        if not self.is_of_writes:
+            return clause.measured
+        if self.writes is None:
+            return "not read back"
+        if clause.figure == "lost_writes":
+            return str(self.writes)
+        return f"{clause.measured}, {self.writes}"
+
+    @property
     def by_begin(self) -> list[Window]:
         """The outages in the order in which they began."""
         return sorted(self.windows, key=lambda w: (w.start[1] or 0.0, w.end[0] or 0.0))
@@ -142,6 +187,7 @@ FIGURES = {
     "error_rate": "error rate",
     "budget": "error budget used",
     "p50": "median latency",
+    "rpo": "RPO",
 }
 """The display name of each metric in a record."""
 

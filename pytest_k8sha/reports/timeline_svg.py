@@ -1,13 +1,16 @@
-"""Draws a probe's timeline: faults, downtime with error bars, objective and latencies, on one time axis."""
+"""Draws timelines: faults, downtime with error bars, objectives, latencies and lost writes, on one time axis."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.reports.timeline import Timeline, interval
+from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.reports.timeline import Clause, Timeline, interval
+from pytest_k8sha.reports.timeline_groups import Track, distinct_faults
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fields import Pair
@@ -20,6 +23,9 @@ LATENCY = 64.0
 """The height of the latency row."""
 _CHARACTER_WIDTH = 7.0
 """The estimated width of one character of a label."""
+_CLAUSES = 12
+_SPANS = 200
+"""The most boxes of one kind in a row."""
 
 
 @dataclass
@@ -66,36 +72,61 @@ class Picture:
 
 def draw(line: Timeline) -> Picture:
     """Draws the rows from top to bottom: faults, service, objective, latencies and the time axis."""
-    return _Drawing(line).picture()
+    return draw_together([Track(line)])
+
+
+def draw_together(tracks: Sequence[Track]) -> Picture:
+    """Like `draw`, for timelines that share their faults and their time axis."""
+    return _Drawing(tracks).picture()
 
 
 class _Drawing:
     """Builds a picture row by row. Each row is drawn at ``_y``, and then moves it down by its own height."""
 
-    def __init__(self, line: Timeline) -> None:
-        self._line = line
-        marks = [m for f in line.faults for m in (f.start, f.end, f.undone) if m is not None]
-        self._until = max(line.seconds, *marks, 1e-3)
-        """The last second on the time axis."""
+    def __init__(self, tracks: Sequence[Track]) -> None:
+        self._tracks = tracks
+        self._all_faults = distinct_faults(tracks)
+        self._until = _axis_length(tracks)
+        self._offset = 0.0
+        """Where the times of the current row begin on the axis."""
         self._picture = Picture()
         self._y = 4.0
 
     def picture(self) -> Picture:
         self._faults()
-        self._service()
-        self._objective()
-        if self._line.most:
-            self._latencies()
+        top = self._y
 
+        for line, offset in self._tracks:
+            self._offset = offset
+            self._timeline(line)
+
+        self._offset = 0.0
+        self._guides(top)
         self._axis()
         self._picture.height = round(self._y, 1)
-        self._picture.words = self._description()
+        self._picture.words = ". ".join(_description(track.line) for track in self._tracks)
         return self._picture
+
+    def _timeline(self, line: Timeline) -> None:
+        """Draws the rows of one probe, below its subject."""
+        self._picture.labels.append(Label(LEFT, self._y + 11, _caption(line), kind="tl-small"))
+        self._y += 16
+
+        if line.is_of_writes:
+            self._writes(line)
+            self._objective(line)
+            return
+
+        self._service(line)
+        self._clusters(line)
+        self._objective(line)
+        if line.most:
+            self._latencies(line)
 
     def _x(self, moment: float | None, otherwise: float = 0.0) -> float:
         """Returns the position of a moment on the time axis. ``otherwise`` stands for a moment that is unknown."""
         value = otherwise if moment is None else moment
-        share = min(1.0, max(0.0, value / self._until))
+        share = min(1.0, max(0.0, (value + self._offset) / self._until))
         return round(LEFT + share * (WIDTH - LEFT - RIGHT), 2)
 
     def _box(
@@ -118,7 +149,7 @@ class _Drawing:
     def _faults(self) -> None:
         """Draws a labelled bar for each fault. Faults whose labels would overlap go on separate levels, up to six."""
         reached: list[float] = []  # where the label of each level ends
-        for fault in self._line.faults:
+        for fault in self._all_faults:
             x = self._x(fault.start)
             text = fault.name if len(fault.name) <= 60 else f"{fault.name[:59]}…"
             width = _CHARACTER_WIDTH * len(text)
@@ -155,11 +186,11 @@ class _Drawing:
             self._row_label("fault", self._y + 24)
             self._y += len(reached) * 30 + 4
 
-    def _service(self) -> None:
+    def _service(self, line: Timeline) -> None:
         """Draws each outage twice: the span in which the service may have been down, and in which it certainly was."""
         self._row_label("service", self._y + 19)
-        self._box(0.0, self._line.seconds, self._y, 28, "tl-up")
-        for window in self._line.windows:
+        self._box(0.0, line.seconds, self._y, 28, "tl-up")
+        for window in line.windows:
             lasted = f"down for {interval(window.lasted, 's')}, {window.said}"
             earliest_start, latest_start = window.start
             earliest_end, latest_end = window.end
@@ -174,53 +205,70 @@ class _Drawing:
 
         self._y += 34
 
-    def _objective(self) -> None:
-        """Draws each time limit of the objective as a bar from the first fault, or else from the first outage."""
-        # Percentiles such as p99 are limits on latency, and are drawn in that row.
-        timed = [
-            d
-            for d in self._line.objective
-            if d.unit == "s" and d.limit and not d.figure.startswith("p")
-        ]
-        begin = min((f.start for f in self._line.faults), default=None)
-        if begin is None:
-            begin = min(
-                (w.start[1] for w in self._line.windows if w.start[1] is not None), default=0.0
-            )
+    def _clusters(self, line: Timeline) -> None:
+        """Draws a row for each cluster, with the times in which it answered."""
+        by_cluster = grouped((span.name, span) for span in line.answered[:_SPANS])
+        for name, spans in by_cluster.items():
+            # Clusters such as prod-eu-west-1 and prod-eu-west-2 differ at the end.
+            label = f"from {name}" if len(name) <= 7 else name
+            self._row_label(label if len(label) <= 12 else f"…{label[-11:]}", self._y + 9)
+            for span in spans:
+                self._box(span.start, span.end, self._y, 10, "tl-answered", f"answered by {name}")
+            self._y += 17
 
-        for clause in timed[:6]:
-            assert clause.limit is not None  # noqa: S101 - filtered above
-            end = begin + clause.limit
+    def _writes(self, line: Timeline) -> None:
+        """Draws when writes were acknowledged, which of them were lost, and when they were read back."""
+        self._row_label("writes", self._y + 15)
+        self._box(0.0, line.seconds, self._y, 20, "tl-up", "acknowledged")
+        for window in line.windows:
+            end = line.seconds if window.end[1] is None else window.end[1]
+            self._box(window.start[0], end, self._y, 20, "tl-idle", "no write was acknowledged")
+
+        writes = line.writes
+        if writes:
+            for begin, last in writes.lost_spans[:_SPANS]:
+                self._box(begin, last, self._y, 20, "tl-lost", "acknowledged, and then lost")
+            if writes.read_at is not None:
+                title = f"read back from {writes.read_from}"
+                self._box(writes.read_at, writes.read_at, self._y - 2, 24, "tl-read", title)
+
+        self._y += 26
+
+    def _objective(self, line: Timeline) -> None:
+        """Draws a row for each clause, with its measurement and its verdict. A time limit also gets a bar."""
+        for clause in line.objective[:_CLAUSES]:
             self._row_label("objective", self._y + 10)
-            self._box(
-                begin,
-                min(end, self._until),
-                self._y + 3,
-                4,
-                "tl-limit",
-                f"objective: {clause.text}",
-            )
-            if end < self._until:
-                self._picture.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
+            text = _judgement(line, clause)
+            x = LEFT
 
-            text = (
-                clause.text
-                if end <= self._until
-                else f"{clause.text}, beyond the end of this chart"
-            )
-            x = self._x(min(end, self._until))
-            width = _CHARACTER_WIDTH * len(text)
-            if x + 8 + width <= WIDTH:
-                self._picture.labels.append(Label(x + 8, self._y + 10, text))
-                self._y += 18
-            else:
+            span = _limit_span(line, clause)
+            if span:
+                begin, end = span
+                self._box(begin, end, self._y + 3, 4, "tl-limit", f"objective: {clause.text}")
+                x = self._x(end) + 8
+                if end + self._offset <= self._until:
+                    self._picture.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
+                else:
+                    text += "; the limit is beyond the end of this chart"
+
+            label = Label(x, self._y + 10, text, kind=f"tl-{clause.verdict.name.lower()}")
+            if span and x + _CHARACTER_WIDTH * len(text) > WIDTH:
                 self._y += 14
-                self._picture.labels.append(Label(WIDTH - RIGHT, self._y + 8, text, "end"))
-                self._y += 16
+                label = Label(WIDTH - RIGHT, self._y + 10, text, "end", label.kind)
 
-    def _latencies(self) -> None:
+            self._picture.labels.append(label)
+            self._y += 20
+
+    def _guides(self, top: float) -> None:
+        """Draws a vertical line from the start of each fault through the rows below."""
+        lines = [
+            f"M{self._x(fault.start):g} {top - 10:g}V{self._y:g}" for fault in self._all_faults
+        ]
+        if lines:
+            self._picture.paths.append(Path("".join(lines[:_SPANS]), "tl-guide"))
+
+    def _latencies(self, line: Timeline) -> None:
         """Draws the highest latency of each interval as a bar, the median as a line, and failed requests below them."""
-        line = self._line
         measured = [v for v in line.most if v is not None]
         top = max([*measured, 1e-3])
         limits = [
@@ -287,15 +335,60 @@ class _Drawing:
 
         self._y += 22
 
-    def _description(self) -> str:
-        """Describes the drawing for screen readers."""
-        line = self._line
-        parts = [f"{line.seconds:.1f} seconds of {line.target or 'a probe'}"]
-        parts += [f"fault {f.name} at {f.start:.2f} s" for f in line.faults[:5]]
-        parts += [f"down from {_moment(w.start)} to {_moment(w.end)} s" for w in line.by_begin[:5]]
-        if not line.windows:
-            parts.append("no request failed")
-        return "; ".join(parts)
+
+def _axis_length(tracks: Sequence[Track]) -> float:
+    """Returns the last second on the time axis."""
+    moments: list[float | None] = [1e-3]
+    for track in tracks:
+        moments.append(track.end)
+        if track.line.writes:
+            moments.append(track.on_axis(track.line.writes.read_at))
+        for fault in track.faults:
+            moments += [fault.start, fault.end, fault.undone]
+    return max(moment for moment in moments if moment is not None)
+
+
+def _limit_span(line: Timeline, clause: Clause) -> tuple[float, float] | None:
+    """Returns the time that a clause allows, from the first fault or else the first outage. None if it allows none."""
+    # Percentiles such as p99 are limits on latency, and are drawn in that row.
+    if clause.unit != "s" or not clause.limit or clause.figure.startswith("p"):
+        return None
+
+    faults = [fault.start for fault in line.faults]
+    outages = [window.start[1] for window in line.windows if window.start[1] is not None]
+    begin = min(faults or outages, default=0.0)
+
+    if clause.figure == "rpo":  # it limits how old a lost write may be
+        return begin - clause.limit, begin
+    return begin, begin + clause.limit
+
+
+def _caption(line: Timeline) -> str:
+    subject = line.subject[:100]
+    if line.writes:
+        return (
+            f"{subject}, read back from {line.writes.read_from} (red: lost; grey: not acknowledged)"
+        )
+
+    if not line.objective and "downtime" in line.figures:
+        return f"{subject}: down for {interval(line.figures['downtime'], 's')}, no objective"
+    return subject
+
+
+def _judgement(line: Timeline, clause: Clause) -> str:
+    return f"{clause.text[:80]} {clause.verdict}: {line.outcome_of(clause)}"
+
+
+def _description(line: Timeline) -> str:
+    """Describes a timeline for screen readers."""
+    parts = [f"{line.seconds:.1f} seconds of {line.target or 'a probe'}"]
+    parts += [_judgement(line, clause) for clause in line.objective]
+    parts += [f"fault {f.name} at {f.start:.2f} s" for f in line.faults[:5]]
+    parts += [f"down from {_moment(w.start)} to {_moment(w.end)} s" for w in line.by_begin[:5]]
+    parts += [f"{span.name} answered from {span.start:.2f} s" for span in line.answered[:3]]
+    if not line.windows:
+        parts.append("no request failed")
+    return "; ".join(parts)
 
 
 def milliseconds(value: float) -> str:

@@ -1,16 +1,19 @@
 """Assigns each problem to an entry of the to-do list, and names the entries.
 
 One cause is one entry. Only a variant of the cause that needs another remedy has an entry of its own, such as a single
-replica that a volume ties to one zone. Suggestions never share an entry with problems.
+replica that a volume ties to one zone. Suggestions never share an entry with problems. Each failed test and each
+failed drill has its own entry, since nothing says that two of them have the same cause.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.model import Purpose
-from pytest_k8sha.reports.problems.cause_table import cause_named
+from pytest_k8sha.reports.findings import identify
+from pytest_k8sha.reports.problems.cause_table import FAILED_DRILL, FAILED_TEST, cause_named
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.problems.model import Problem
@@ -39,6 +42,11 @@ def entry_key(problem: Problem) -> EntryKey:
         variant = f"{problem.variant}-suggestions" if problem.variant else "suggestions"
         return EntryKey(problem.cause, variant, is_suggestion=True)
 
+    if problem.cause in {FAILED_TEST.name, FAILED_DRILL.name}:
+        # The parameters of a test, such as its clusters, share the entry.
+        function = problem.object.partition("[")[0]
+        return EntryKey(problem.cause, identify("", "", function, "")[:8], is_suggestion=False)
+
     cause = cause_named(problem.cause)
     variant = problem.variant
 
@@ -57,12 +65,12 @@ def entry_key(problem: Problem) -> EntryKey:
 
 def entry_ids(keys: Collection[EntryKey]) -> dict[EntryKey, str]:
     """Returns the id of each entry. That is the name of its cause, unless the name would be ambiguous."""
+    all_entries = Counter(key.cause for key in keys)
+    problem_entries = Counter(key.cause for key in keys if not key.is_suggestion)
+
     ids = {}
     for key in keys:
-        others = [other for other in keys if other.cause == key.cause and other != key]
-        if not key.is_suggestion:
-            others = [other for other in others if not other.is_suggestion]
-
-        needs_variant = others or key.cause == "add-on"
+        counts = all_entries if key.is_suggestion else problem_entries
+        needs_variant = counts[key.cause] > 1 or key.cause == "add-on"
         ids[key] = str(key) if needs_variant else key.cause
     return ids
