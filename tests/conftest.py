@@ -37,11 +37,31 @@ if not os.environ.get("USER"):
 
 def pytest_configure(config: pytest.Config) -> None:
     """Hypothesis takes a second to load, and a process that only hands out tests to others needs none of it."""
-    if config.getoption("dist", "no") == "no":
+    if config.getoption("dist", "no") == "no" and find_spec("hypothesis"):
         from tests.thorough import load_profile
 
         load_profile()
         gc.disable()
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """Says what to run if these tests are selected without the development tools."""
+    missing = [name for name in ("hypothesis", "xdist", "aiosmtpd") if not find_spec(name)]
+    if missing and _selects_these_tests(session.config):
+        raise pytest.UsageError(
+            f"the project's own tests need the development tools (missing: {', '.join(missing)}); "
+            "run `ci/test`, which installs them, or check a cluster with `pytest suites`"
+        )
+
+
+def _selects_these_tests(config: pytest.Config) -> bool:
+    """pytest also loads this file for a run of the suites with ``--pyargs``."""
+    tests = Path(__file__).resolve().parent
+    for argument in config.args:
+        path = (config.invocation_params.dir / argument.partition("::")[0]).resolve()
+        if path.is_relative_to(tests) or tests.is_relative_to(path):
+            return True
+    return False
 
 
 def pytest_collection_finish() -> None:

@@ -96,6 +96,9 @@ class _Finder(machinery.FileFinder):
             return super().find_spec(fullname, target)
 
         name = fullname.removeprefix(PACKAGE)
+        if name.startswith("_data."):  # test files, whose assertions pytest must rewrite
+            return super().find_spec(fullname, target)
+
         current = current_name(name)
         moved = _spec_of_current(current) if current != name else None
         if moved:

@@ -25,7 +25,7 @@ from pytest_k8sha.core.pytest_command import (
     inherited_environment,
     pytest_command,
 )
-from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.core.settings import Settings, bundled
 
 if TYPE_CHECKING:
     from pytest_k8sha.cli.check_selection import Selection
@@ -145,6 +145,8 @@ def command_line(folder: Path, chosen: Selection, arguments: Sequence[str] = ())
     """Returns the command that runs a selection, with further ``arguments``. See `prepare_output` for ``folder``."""
     # pytest compares prefixes, so without the bracket it would also deselect tests with longer names.
     deselected = [f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped]
+    # Scenarios test an example application, and not the user's. pytest still collects a file that is named.
+    ignored = [f"--ignore={path}" for path in sorted(bundled("suites").glob("*/test_scenarios.py"))]
     plugins = [] if _is_plugin_installed() else [PLUGIN]
     # The user's own tests use the configuration that pytest finds for them.
     ini = folder / "pytest.ini" if chosen.bundled else None
@@ -152,7 +154,7 @@ def command_line(folder: Path, chosen: Selection, arguments: Sequence[str] = ())
     rootdir = chosen.root if chosen.bundled or chosen.skipped else None
 
     return pytest_command(
-        [*deselected, *chosen.paths, *arguments],
+        [*ignored, *deselected, *chosen.paths, *arguments],
         plugins=plugins,
         suites_ini=ini,
         # The built-in checks report findings, and rewriting slows every import.

@@ -253,6 +253,14 @@ class ClusterProvisioner:
         folder = self.settings.fleets / name
         return (folder / STATE_FILE).exists() and self.alive(ClusterState.load(folder))
 
+    def reusable(self, spec: FleetSpec) -> list[str]:
+        """Returns the names in the spec for which a running kept cluster has the same options."""
+        return [
+            name
+            for name, order in spec.clusters.items()
+            if self._matching_kept(name, order, order.provider_options(self.registry))
+        ]
+
     def unlike(self, spec: FleetSpec) -> list[str]:
         """Returns the names in the spec for which a running kept cluster has other options."""
         names = []

@@ -16,7 +16,7 @@ import pytest
 from pytest_k8sha.plugin import fixtures
 from pytest_k8sha.plugin.fixtures import *  # noqa: F403 - pytest finds a plugin's fixtures in its module
 from pytest_k8sha.plugin.fixtures import _k8sha, _k8sha_target  # noqa: F401
-from pytest_k8sha.plugin.options import MARKERS, add_options, named
+from pytest_k8sha.plugin.options import MARKERS, SELECTION_MARKERS, add_options, named
 
 __all__ = sorted(
     name
@@ -46,6 +46,16 @@ def pytest_addhooks(pluginmanager: pytest.PytestPluginManager) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for marker in MARKERS:
         config.addinivalue_line("markers", marker)
+    for name, description in SELECTION_MARKERS.items():
+        config.addinivalue_line("markers", f"{name}: {description}")
+
+    # With --help, pytest has no arguments.
+    arguments = getattr(config, "args", ())
+    if config.option.pyargs and any(name.startswith("pytest_k8sha.") for name in arguments):
+        from pytest_k8sha.plugin.bundled_suites import resolve_pyargs
+
+        resolve_pyargs(config)
+
     if config.getoption("htmlpath", default=None):
         from pytest_k8sha.plugin.html_page import NAME, PageReference
 

@@ -50,6 +50,20 @@ FLOOD = 48
 QUOTA = (80.0, 90.0)
 """The default of ``--k8sha-quota``: the percentages at which the report warns and the check fails."""
 IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
+SELECTION_MARKERS = {
+    **dict.fromkeys(
+        ("tenancy", "availability", "failover", "restore"),
+        "with -m, selects the checks and scenarios of this k8sha suite",
+    ),
+    **dict.fromkeys(
+        IMPACTS,
+        "with -m, selects the k8sha checks of this impact, and tests with this k8sha_impact",
+    ),
+    **dict.fromkeys(
+        ("critical", "high", "medium", "low"), "with -m, selects the k8sha checks of this severity"
+    ),
+}
+"""The markers that `pytest_k8sha.plugin.selection` adds, with their descriptions."""
 
 
 def add_options(parser: pytest.Parser) -> None:
@@ -63,7 +77,7 @@ def add_options(parser: pytest.Parser) -> None:
         "--k8sha-cluster",
         "NAME=PROVIDER[:ARG][,KEY=VALUE...]",
         "a cluster of the fleet, such as east=local,members=3,nodes=9,zones=3 or prod=context:prod-eu; may be "
-        f"given several times (default: {DEFAULT_CLUSTER})",
+        f"given several times (default: {DEFAULT_CLUSTER}; for the bundled suites alone, an example cluster)",
     )
     group.addoption(
         "--k8sha-fleet",
@@ -262,11 +276,15 @@ def named(config: pytest.Config) -> bool:
     """Returns whether the user gave an option that must be validated or applied before collection."""
     option = config.option
     return bool(
-        option.k8sha_cluster
-        or option.k8sha_fleet
-        or option.k8sha_out
-        or option.k8sha_record
-        or option.k8sha_api_only
+        names_clusters(config) or option.k8sha_out or option.k8sha_record or option.k8sha_api_only
+    )
+
+
+def names_clusters(config: pytest.Config) -> bool:
+    """Returns whether the command line or the ini file names the clusters of the run."""
+    return bool(
+        config.option.k8sha_cluster
+        or config.option.k8sha_fleet
         or config.getini("k8sha_clusters")
         or config.getini("k8sha_fleet")
     )

@@ -16,6 +16,7 @@ from pytest_k8sha.plugin import test_namespaces
 from pytest_k8sha.plugin.fault_search import FaultSearch
 from pytest_k8sha.plugin.invariants import InvariantCheck
 from pytest_k8sha.plugin.questions import Questions
+from pytest_k8sha.plugin.selection import Selection
 from pytest_k8sha.plugin.tenant_cleanup import TenantCleanup
 from pytest_k8sha.plugin.terminal import Terminal
 from pytest_k8sha.plugin.twin_checks import TwinChecks
@@ -32,6 +33,7 @@ def register(session: Session) -> None:
     """Called once per process, from `pytest_k8sha.plugin.activation.activate`."""
     manager = session.config.pluginmanager
     manager.register(Signals(session), "k8sha-signals")
+    manager.register(Selection(), "k8sha-selection")
     manager.register(Verdicts(session), "k8sha-verdicts")
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")

@@ -16,8 +16,9 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.plugin.options import Options
+from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.plugin.bundled_suites import runs_only_suites
+from pytest_k8sha.plugin.options import Options, names_clusters
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -150,9 +151,30 @@ class Session:
     @cached_property
     def spec(self) -> FleetSpec:
         """The clusters that the fleet file or the options describe."""
-        if self.options.fleet:
-            return from_file(self.options.fleet, self.registry, self.models)
+        fleet_file = self.options.fleet or self.example_fleet
+        if fleet_file:
+            return from_file(fleet_file, self.registry, self.models)
         return from_options(self.options.clusters, self.registry, self.models)
+
+    @cached_property
+    def example_fleet(self) -> Path | None:
+        """The fleet file of the example cluster, if the run has only bundled suites and names no cluster.
+
+        A user's own tests get an empty cluster instead, because the example's policies would reject their pods.
+        """
+        if names_clusters(self.config) or not runs_only_suites(self.config):
+            return None
+        # The user may have installed something there to have it checked.
+        if self.options.reuse and self._is_default_cluster_kept():
+            return None
+        return bundled("fixtures", "fleets", "example.yaml")
+
+    def _is_default_cluster_kept(self) -> bool:
+        from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+
+        default = from_options(self.options.clusters, self.registry, self.models)
+        provisioner = ClusterProvisioner(self.settings, self.registry, lambda _: None)
+        return bool(provisioner.reusable(default))
 
     @property
     def names(self) -> list[str]:

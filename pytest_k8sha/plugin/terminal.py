@@ -36,7 +36,6 @@ class Terminal:
         self.results = results
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        self._drop_absent_systems(terminalreporter)
         self._inconclusive(terminalreporter)
         self._short_summary(terminalreporter)
         if (
@@ -46,15 +45,6 @@ class Terminal:
             or self.results.problem
         ):
             self._totals(terminalreporter)
-
-    def _drop_absent_systems(self, tr: Any) -> None:
-        """Removes the checks of absent systems from pytest's statistics, which -rs and the last line are made from."""
-        absent = {result["nodeid"] for result in self.results.absent}
-        if absent:
-            reports = tr.getreports("not evaluated")
-            tr.stats["not evaluated"] = [
-                report for report in reports if report.k8sha["nodeid"] not in absent
-            ]
 
     def _inconclusive(self, tr: Any) -> None:
         """Shows inconclusive tests in the format of pytest's failures."""
@@ -80,8 +70,13 @@ class Terminal:
                 lines[f"INCONCLUSIVE {report.nodeid} - {Body.message(report.k8sha)}"] = 0
 
         if "s" in tr.reportchars:
+            absent = {result["nodeid"] for result in self.results.absent}
             for report in tr.getreports("not evaluated"):
-                lines[f"{report.k8sha['check'] or report.nodeid}: {report.k8sha['reason']}"] += 1
+                result = report.k8sha
+                if result["nodeid"] in absent:
+                    lines["checks of systems that are not installed"] += 1
+                else:
+                    lines[f"{result['check'] or report.nodeid}: {result['reason']}"] += 1
         if lines:
             tr.write_sep("=", "inconclusive and not evaluated")
 
@@ -99,6 +94,12 @@ class Terminal:
                 tr.write_line(text, **_MARKUP.get(verdict, {}))
 
         closing = []
+        if results.absent:
+            closing.append(self._grand_total())
+        if self.session.example_fleet:
+            closing.append(
+                "these are the results of an example cluster; name your own with --k8sha-cluster"
+            )
         if results.model and results.model.carried_over:
             count = f"{results.model.carried_over} of {len(results.model.results)}"
             closing.append(f"results from earlier runs in the same record: {count}")
@@ -135,6 +136,15 @@ class Terminal:
 
         if results.problem:
             tr.write_line(results.problem, red=True)
+
+    def _grand_total(self) -> str:
+        """Counts the results as pytest does, with the checks of absent systems, which the rest of the section omits."""
+        counts = Counter(result["verdict"] for result in self.results.results)
+        parts = [f"{counts[verdict]} {verdict}" for verdict in Verdict if counts[verdict]]
+        return (
+            f"{counts.total()} tests, including {len(self.results.absent)} for systems that are not installed: "
+            + ", ".join(parts)
+        )
 
     def _table(self, tr: Any) -> None:
         """Shows the totals by cluster and suite, for a run without a record to take the problems from."""

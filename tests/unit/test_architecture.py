@@ -81,8 +81,8 @@ def imports(path: Path) -> list[tuple[str, int, bool]]:
 
 
 def test_there_are_at_most_twelve_packages() -> None:
-    """Besides `_compat`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
-    packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_compat"}
+    """Besides `_compat` and `_data`. The order of their imports is in ``[tool.importlinter]`` of pyproject.toml."""
+    packages = {path.parent.name for path in PACKAGE.glob("*/__init__.py")} - {"_compat", "_data"}
     assert len(packages) <= 12
     assert {path.name for path in PACKAGE.glob("*.py")} == {"__init__.py", "extension.py"}
 

@@ -85,7 +85,7 @@ def requests_of(home: Home, record: Path) -> set[tuple[str, str]]:
 def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(
     home: Home, tmp_path: Path
 ) -> None:
-    """The checks of systems that are not on the cluster add no request and no line, except for one selected by id."""
+    """The checks of systems that are not on the cluster add no request, and are only counted unless selected by id."""
     apply(home, good())
     example, alone, mixed = (
         bundled("suites", "availability", "test_systems.py"),
@@ -105,8 +105,9 @@ def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(
     names = "avl_mem or ceph or longhorn or minio or cloudnativepg or velero"
     completed = run_pytest(home, *files, "-k", names, f"--k8sha-out={mixed}", "-rs")
     assert (completed.code, "1 passed" in completed.stdout) == (0, True), completed.stdout
-    assert "not evaluated" not in completed.stdout.lower()
+    assert "AVL-STO-001" not in completed.stdout
     model = reports.load([mixed / "record.jsonl"])
+    assert f"{len(model.absent)} not evaluated" in completed.stdout.splitlines()[-1]
     assert [result.check for result in model.results] == [CHECK]
     assert {"AVL-DBS-004", "AVL-STO-001", "AVL-STO-005", "RST-VEL-001"} <= {
         result.check for result in model.absent

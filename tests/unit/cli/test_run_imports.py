@@ -29,7 +29,8 @@ class Count:
         json.dump([len(session.items), list(sys.modules), rewritten], open("seen.json", "w"))
     def pytest_configure(self, config):
         config.pluginmanager.rewrite_hook.mark_rewrite("pytest_k8sha.rules")  # as for an installed wheel
-pytest.main(["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", {str(bundled("suites"))!r}], [Count()])
+options = ["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", "--ignore-glob=/*/test_scenarios.py"]
+pytest.main([*options, {str(bundled("suites"))!r}], [Count()])
 """
     (tmp_path / "pytest.ini").write_text("[pytest]")
     processes.run([sys.executable, "-c", code], timeout=120, cwd=tmp_path, env=ENV)

@@ -1,0 +1,44 @@
+"""Finds the bundled suites among the arguments of pytest."""
+
+from __future__ import annotations
+
+import pytest
+
+from pytest_k8sha.core.settings import bundled
+
+PACKAGE = "pytest_k8sha.suites"
+"""The name of the suites for ``--pyargs``. This package has the code of the checks, and no test files."""
+
+
+def resolve_pyargs(config: pytest.Config) -> None:
+    """Replaces each argument such as ``pytest_k8sha.suites.tenancy`` with the path of its tests."""
+    config.args = [_resolve(argument) for argument in config.args]
+
+
+def _resolve(argument: str) -> str:
+    module, separator, test = argument.partition("::")
+    if module != PACKAGE and not module.startswith(f"{PACKAGE}."):
+        return argument
+
+    names = module.removeprefix(PACKAGE).split(".")
+    folder = bundled("suites").joinpath(*names)
+    for path in (folder, folder.with_suffix(".py")):
+        if path.exists():
+            return f"{path}{separator}{test}"
+
+    suites = sorted(path.parent.name for path in bundled("suites").glob("*/__init__.py"))
+    raise pytest.UsageError(
+        f"not a bundled suite or one of its test files: {module!r}; "
+        f"use {PACKAGE}.SUITE, where SUITE is one of {', '.join(suites)}"
+    )
+
+
+def runs_only_suites(config: pytest.Config) -> bool:
+    """Returns whether all of pytest's arguments are in the bundled suites."""
+    suites = bundled("suites")
+    arguments = getattr(config, "args", ())  # with --help, there are none
+    for argument in arguments:
+        path = config.invocation_params.dir / argument.partition("::")[0]
+        if not path.resolve().is_relative_to(suites):
+            return False
+    return bool(arguments)

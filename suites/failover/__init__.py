@@ -1,0 +1,1 @@
+"""Does failover work?"""

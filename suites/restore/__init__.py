@@ -1,0 +1,1 @@
+"""Does the backup restore?"""

@@ -1,0 +1,1 @@
+"""Do tenants stay apart?"""

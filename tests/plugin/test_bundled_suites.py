@@ -1,0 +1,178 @@
+"""The bundled suites under plain pytest: how they are found and selected, and which cluster they get."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from pytest_k8sha import Impact, Severity
+from pytest_k8sha.cli import pytest_process
+from pytest_k8sha.cli.check_selection import select
+from pytest_k8sha.core import processes
+from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.plugin.activation import activate
+from pytest_k8sha.plugin.options import SELECTION_MARKERS
+from pytest_k8sha.rules.catalogue import SUITES, spec_of
+from pytest_k8sha.rules.check_index import bundled_checks
+from tests.child import LIGHT
+
+ROOT = Path(__file__).parents[2]
+TENANCY = str(bundled("suites", "tenancy"))
+SCENARIOS = [str(bundled("suites", suite, "test_scenarios.py")) for suite in SUITES.values()]
+
+OWN_TESTS = """
+@check("TEN-OWN-001", "One", severity="critical", impact="observe", why="Why.", remedy="Fix it.")
+def test_a(cluster, judge): ...
+
+@check("AVL-OWN-001", "Two", severity="low", impact="disrupt", why="Why.", remedy="Fix it.")
+def test_b(cluster, judge): ...
+
+@pytest.mark.k8sha_impact("disrupt")
+def test_c(cluster): ...
+
+def test_d(): ...
+"""
+
+WITHOUT_HYPOTHESIS = """
+import sys, pytest
+
+class Uninstall:
+    def pytest_load_initial_conftests(self):
+        sys.modules["hypothesis"] = None
+
+sys.exit(pytest.main(plugins=[Uninstall()]))
+"""
+
+
+def collect(inner, *arguments):
+    """Returns the tests that pytest would run."""
+    run = inner.pytester.inline_run("--co", "--strict-markers", *arguments)
+    assert run.ret in {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED}
+    return run.getcall("pytest_collection_finish").session.items
+
+
+def check_ids(items):
+    return {spec_of(item.obj).id for item in items if spec_of(item.obj)}
+
+
+def cluster_of(inner, *arguments):
+    """Returns the description of the only cluster of a run."""
+    session = activate(inner.pytester.parseconfigure(*arguments))
+    (cluster,) = session.spec.clusters.values()
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("option", "expected"),
+    [
+        ("-m=tenancy", ["test_a[local]"]),
+        ("-m=low", ["test_b[local]"]),
+        ("-m=disrupt", ["test_b[local]", "test_c[local]"]),
+        ("-m=not(disrupt or critical)", ["test_d"]),
+        ("-k=AVL-OWN-001", ["test_b[local]"]),
+        ("-k=own-001 and not avl-own", ["test_a[local]"]),
+        # A word of a test's name must not add checks that inject faults.
+        ("-k=disrupt or own", []),
+    ],
+)
+def test_markers_and_check_ids_select_tests(inner, option, expected):
+    inner.write(OWN_TESTS)
+
+    assert [item.name for item in collect(inner, option)] == expected
+
+
+def test_each_suite_impact_and_severity_has_a_marker():
+    assert set(SELECTION_MARKERS) == {*SUITES.values(), *map(str, Impact), *map(str, Severity)}
+
+
+def test_the_marker_of_a_suite_selects_its_checks_and_scenarios(inner):
+    marked = collect(inner, bundled("suites"), "-m", "tenancy")
+
+    assert {item.nodeid for item in marked} == {item.nodeid for item in collect(inner, TENANCY)}
+
+
+def test_pyargs_collects_all_suites_beside_a_file_of_the_same_name(inner):
+    own_file = inner.pytester.makepyfile(test_network="def test_own(): ...")
+
+    items = collect(inner, own_file, "--pyargs", "pytest_k8sha.suites")
+
+    assert check_ids(items) == set(bundled_checks())
+    assert own_file in {item.path for item in items}
+
+
+def test_pyargs_takes_a_single_test(inner):
+    name = "pytest_k8sha.suites.tenancy.test_access::test_no_rights_at_cluster_scope"
+
+    assert check_ids(collect(inner, "--pyargs", name)) == {"TEN-ACC-002"}
+
+
+def test_pyargs_rejects_an_unknown_suite(inner):
+    result = inner.pytester.runpytest_inprocess("--pyargs", "pytest_k8sha.suites.tenants")
+
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+    assert "tenancy" in result.stderr.str()
+
+
+def test_the_suites_get_the_example_cluster(inner):
+    applied = [path.resolve() for path in cluster_of(inner, TENANCY).apply]
+
+    assert bundled("fixtures", "policies") in applied
+
+
+@pytest.mark.parametrize("argument", ["--k8sha-cluster=local=local", "test_inner.py"])
+def test_nothing_is_applied_to_a_named_cluster_or_for_own_tests(inner, argument):
+    inner.write(OWN_TESTS)
+
+    assert cluster_of(inner, TENANCY, argument).apply == []
+
+
+def test_a_kept_default_cluster_is_checked_as_it_is(real):
+    assert cluster_of(real, TENANCY).apply == []
+
+
+def test_checks_of_absent_systems_are_counted(real):
+    """Every selected test is in pytest's last line, and in our summary."""
+    result = real.run(str(bundled("suites", "availability")), "-k", "AVL-STO-003 or AVL-API-001")
+
+    assert len(real.lines("result")) == 2
+    result.stdout.fnmatch_lines(["2 tests, including 1 *", "=* 1 passed,* 1 not evaluated in *"])
+
+
+def test_scenarios_touch_no_cluster_in_a_read_only_run(inner):
+    clusters = ["--k8sha-cluster=east=local", "--k8sha-cluster=west=local"]
+
+    inner.run(*SCENARIOS, *clusters, "--k8sha-impact=rehearse")
+
+    assert set(inner.verdicts().values()) == {"not evaluated"}
+    assert inner.lines("cluster") == []
+
+
+def test_scenarios_run_after_the_checks(inner):
+    is_scenario = [str(item.path) in SCENARIOS for item in collect(inner, bundled("suites"))]
+
+    assert is_scenario == sorted(is_scenario)
+    assert is_scenario[-1]
+
+
+def test_the_command_runs_no_scenarios(tmp_path):
+    folder, _ = pytest_process.prepare_output(tmp_path, quiet=False)
+    command = pytest_process.command_line(folder, select(["restore"]), ["--co", "-q", *LIGHT])
+
+    listed = processes.run(command, env=pytest_process.environment(), timeout=120).stdout
+
+    assert "suites/restore/test_etcd.py::" in listed
+    assert "test_scenarios.py" not in listed
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code"), [([], 4), (["--pyargs", "pytest_k8sha.suites.restore"], 0)]
+)
+def test_only_the_own_tests_of_a_clone_need_the_development_tools(arguments, code):
+    command = [sys.executable, "-c", WITHOUT_HYPOTHESIS, "--co", *LIGHT, *arguments]
+
+    done = processes.run(command, cwd=ROOT, timeout=120, check=False)
+
+    assert done.code == code, done.stdout + done.stderr
+    assert ("ci/test" in done.stderr) == bool(code)
