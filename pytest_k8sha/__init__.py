@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.backup_verbs import NamespaceBackup as NamespaceBackup
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.fleet import Fleet as Fleet
+    from pytest_k8sha.clusters.kube.execute import Executed as Executed
+    from pytest_k8sha.clusters.resilience_verbs import Users as Users
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.clusters.write_verbs import Writes as Writes
@@ -29,18 +31,36 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding as Finding
     from pytest_k8sha.core.model import Impact as Impact
     from pytest_k8sha.core.model import ObjectRef as ObjectRef
+    from pytest_k8sha.core.model import Run as Run
     from pytest_k8sha.core.model import Severity as Severity
     from pytest_k8sha.core.model import Verdict as Verdict
     from pytest_k8sha.core.model import nonce as nonce
+    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan as RestorePlan
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import (
+        DrillEnvironment as DrillEnvironment,
+    )
+    from pytest_k8sha.disaster_recovery.multicluster.engines import (
+        FederationEngine as FederationEngine,
+    )
+    from pytest_k8sha.disaster_recovery.multicluster.federation import (
+        FederationPlan as FederationPlan,
+    )
+    from pytest_k8sha.disaster_recovery.multicluster.overview import Overview as Overview
     from pytest_k8sha.faults.probes.api import apiread as apiread
     from pytest_k8sha.faults.probes.api import apiwrite as apiwrite
+    from pytest_k8sha.faults.probes.availability import Probe as Probe
     from pytest_k8sha.faults.probes.availability import availability as availability
     from pytest_k8sha.faults.probes.pod_target import inside as inside
     from pytest_k8sha.faults.probes.target import Target as Target
+    from pytest_k8sha.plugin.chaos_fixture import Chaos as Chaos
+    from pytest_k8sha.plugin.fixture_helpers import Applier as Applier
+    from pytest_k8sha.plugin.fixture_helpers import Diagnostics as Diagnostics
+    from pytest_k8sha.plugin.options import Options as Options
     from pytest_k8sha.rules.catalogue import Cause as Cause
     from pytest_k8sha.rules.catalogue import check as check
     from pytest_k8sha.rules.denial import expect_denied as expect_denied
     from pytest_k8sha.rules.judge import Judge as Judge
+    from pytest_k8sha.rules.tenancy.guests.model import Guest as Guest
     from pytest_k8sha.rules.tenancy.tenant import Persona as Persona
     from pytest_k8sha.rules.tenancy.tenant import Tenant as Tenant
     from pytest_k8sha.systems.helm.client import Helm as Helm
@@ -57,6 +77,20 @@ _EXPORTS = {
     "RequestFailed": "clusters.verbs.http_messages:RequestFailed",
     "AccessResult": "core.answers:AccessResult",
     "ReachResult": "core.answers:ReachResult",
+    "Run": "core.model:Run",
+    "RestorePlan": "disaster_recovery.backup.plan:RestorePlan",
+    "FederationPlan": "disaster_recovery.multicluster.federation:FederationPlan",
+    "DrillEnvironment": "disaster_recovery.failover.scenarios.environment:DrillEnvironment",
+    "Overview": "disaster_recovery.multicluster.overview:Overview",
+    "Guest": "rules.tenancy.guests.model:Guest",
+    "Probe": "faults.probes.availability:Probe",
+    "Users": "clusters.resilience_verbs:Users",
+    "FederationEngine": "disaster_recovery.multicluster.engines:FederationEngine",
+    "Chaos": "plugin.chaos_fixture:Chaos",
+    "Options": "plugin.options:Options",
+    "Applier": "plugin.fixture_helpers:Applier",
+    "Diagnostics": "plugin.fixture_helpers:Diagnostics",
+    "Executed": "clusters.kube.execute:Executed",
     "Inconclusive": "core.errors:Inconclusive",
     "K8shaError": "core.errors:K8shaError",
     "NotEvaluated": "core.errors:NotEvaluated",

@@ -31,7 +31,14 @@ _NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
 
 class Users(Protocol):
     """The results of the requests of `traffic`. Times are upper bounds in seconds, and infinite if requests failed
-    until a fault was undone."""
+    until a fault was undone.
+
+    For example::
+
+        with cluster.traffic("service/shop") as users:
+            cluster.restart("deployment/shop")
+        assert users.failed == 0
+    """
 
     @property
     def sent(self) -> int:

@@ -173,6 +173,11 @@ class Run:
 
     ``expires`` is in seconds since the epoch. ``id`` and ``owner`` are valid label values. ``secrets`` are the values
     that this process handed out or planted: no record and no report may show them.
+
+    For example::
+
+        labels = cluster.get(f"namespace/{namespace}")["metadata"]["labels"]
+        assert run.labels.items() <= labels.items()
     """
 
     id: str

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.core.model import Run
-    from pytest_k8sha.disaster_recovery.backup.plan import Plan
+    from pytest_k8sha.disaster_recovery.backup.plan import RestorePlan
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
-    from pytest_k8sha.disaster_recovery.multicluster.federation import Plan as FederationPlan
+    from pytest_k8sha.disaster_recovery.multicluster.federation import FederationPlan
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.plugin.chaos_fixture import Chaos
@@ -266,7 +266,7 @@ def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
 
 
 @pytest.fixture(scope="session")
-def restore_plan(_k8sha: Session, cluster: Cluster) -> Plan:
+def restore_plan(_k8sha: Session, cluster: Cluster) -> RestorePlan:
     """How this cluster is backed up and restored, from ``--k8sha-restore`` or the fleet file; otherwise the default
     plan.
 

@@ -4,17 +4,27 @@ from __future__ import annotations
 
 import ast
 import inspect
+import re
 
 import pytest
 
 import pytest_k8sha
 from pytest_k8sha import extension
+from pytest_k8sha.plugin import fixtures
 
 PUBLIC = [
+    "Applier",
     "Cause",
+    "Chaos",
     "Cluster",
+    "Diagnostics",
+    "DrillEnvironment",
+    "Executed",
+    "FederationEngine",
+    "FederationPlan",
     "Finding",
     "Fleet",
+    "Guest",
     "Helm",
     "Impact",
     "Inconclusive",
@@ -22,14 +32,20 @@ PUBLIC = [
     "K8shaError",
     "NotEvaluated",
     "ObjectRef",
+    "Options",
+    "Overview",
     "Persona",
+    "Probe",
     "Release",
     "ReleaseFailed",
     "RequestFailed",
     "Response",
+    "RestorePlan",
+    "Run",
     "Severity",
     "Target",
     "Tenant",
+    "Users",
     "Verdict",
     "apiread",
     "apiwrite",
@@ -52,6 +68,30 @@ def test_every_public_name_resolves() -> None:
     for name in PUBLIC:
         assert getattr(pytest_k8sha, name).__doc__, name
     assert set(PUBLIC) < set(dir(pytest_k8sha))
+
+
+def _types_that_are_not_exported(annotation: str) -> set[str]:
+    standard = {"AbstractContextManager", "Any", "Callable", "Iterator", "None", "Path"}
+    return set(re.findall(r"\b[A-Z]\w+", annotation)) - standard - set(PUBLIC)
+
+
+@pytest.mark.parametrize(
+    "fixture",
+    [
+        node
+        for node in ast.parse(inspect.getsource(fixtures)).body
+        if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")
+    ],
+    ids=lambda node: node.name,
+)
+def test_the_type_of_each_fixture_can_be_imported(fixture: ast.FunctionDef) -> None:
+    assert not _types_that_are_not_exported(ast.unparse(fixture.returns))
+
+
+@pytest.mark.parametrize("method", ["backup", "execute", "request", "traffic", "writes"])
+def test_the_type_of_a_result_can_be_imported(method: str) -> None:
+    annotation = inspect.signature(getattr(pytest_k8sha.Cluster, method)).return_annotation
+    assert not _types_that_are_not_exported(annotation)
 
 
 def _exported_to_type_checkers(module):

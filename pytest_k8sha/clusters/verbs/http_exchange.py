@@ -60,7 +60,7 @@ class HttpExchange:
 
         if outcome is None or isinstance(outcome, TimeoutError):
             raise self._failure(f"{self._awaited} did not respond within {timeout:g} s")
-        if isinstance(outcome, TransportError):
+        if isinstance(outcome, TransportError) and outcome.retryable:
             raise self._failure(f"the API server cannot be reached ({outcome.kind})")
         if isinstance(outcome, ApiError) and outcome.retryable and self.pod:
             raise self._failure(f"pod {name_of(self.pod)} cannot be reached: {outcome}")

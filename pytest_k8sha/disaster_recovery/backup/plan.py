@@ -259,8 +259,13 @@ class VolumePlan(Part):
         return self
 
 
-class _CommonSections(Part):
-    """The sections of a restore plan that no system adds."""
+class RestorePlan(Part):
+    """The value of the fixture `restore_plan`. The installed systems add more sections to it.
+
+    For example::
+
+        assert restore_plan.bia, "the plan names no business impact analysis"
+    """
 
     bia: Path | None = Field(
         default=None, description="the BIA file, with the objectives of the services (R7, R8)"
@@ -310,7 +315,7 @@ RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint(
 
 if TYPE_CHECKING:
 
-    class Plan(_CommonSections):
+    class Plan(RestorePlan):
         """One restore plan. The class is created on first use, with the sections of the installed systems."""
 
         def __getattr__(self, section: str) -> Any: ...
@@ -321,7 +326,7 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     """Creates the class `Plan`. Raises `UsageError` if two sections have the same name."""
     fields: dict[str, Any] = {}
     for section in sections:
-        if section.name in fields or section.name in _CommonSections.model_fields:
+        if section.name in fields or section.name in RestorePlan.model_fields:
             raise UsageError(
                 "two sections of the restore plan have the same name", value=section.name
             )
@@ -332,7 +337,7 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
         )
 
     model = create_model(
-        "Plan", __base__=_CommonSections, __doc__="One restore plan.", __module__=__name__, **fields
+        "Plan", __base__=RestorePlan, __doc__="One restore plan.", __module__=__name__, **fields
     )
     return cast("type[Plan]", model)
 

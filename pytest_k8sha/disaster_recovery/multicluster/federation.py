@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 
-from pydantic import Field, field_validator, model_validator
+from pydantic import ConfigDict, Field, field_validator, model_validator
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.plan_file import Part, Seconds, paths, placed
@@ -219,7 +219,15 @@ class OutagePlan(Part):
 
 
 class Plan(Part):
-    """A federation plan."""
+    """A federation plan.
+
+    For example::
+
+        assert federation_plan.rto <= 600
+    """
+
+    # The schema of the file does not need the example in Python.
+    model_config = ConfigDict(json_schema_extra={"description": "A federation plan."})
 
     engine: str = Field(
         default="none",
@@ -280,6 +288,10 @@ class Plan(Part):
         for server in value.values():
             _validated(lambda server=server: Target(f"dns://{server}/name"))  # type: ignore[misc]
         return value
+
+
+FederationPlan = Plan
+"""Its name in the API, which has several kinds of plan."""
 
 
 def load(path: Path, clusters: Iterable[str], engines: Iterable[str]) -> Plan:

@@ -48,7 +48,13 @@ class Remark:
 
 @dataclass
 class Overview:
-    """The status of each cluster, in the fleet's order."""
+    """The status of each cluster, in the fleet's order.
+
+    For example::
+
+        for status in fleet_overview.sights:
+            assert status.answers, status.failure
+    """
 
     sights: list[ClusterStatus]
     took: float = 0.0

@@ -96,6 +96,10 @@ class Probe:
 
     Entering waits for the first success, so that no fault is injected into a target that was already down. It raises
     `Inconclusive` without a success within ``settle`` seconds, and `StartFailed` if the probe's process does not start.
+
+    For example::
+
+        probe: Probe = availability(apiread(cluster), objective="downtime <= 5s")
     """
 
     def __init__(

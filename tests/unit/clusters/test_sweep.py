@@ -76,3 +76,24 @@ def test_a_cluster_that_is_not_gone_is_reported_and_keeps_its_namespace(clean_up
 
     assert deleted == [OTHER_NAMESPACE]
     assert "namespaces/guest/clusters" in problem
+
+
+@pytest.mark.parametrize(("has_custom_resource", "in_background"), [(False, ["guest"]), (True, [])])
+def test_a_namespace_is_awaited_only_while_it_has_custom_resources(
+    monkeypatch: pytest.MonkeyPatch, in_background: list[str], *, has_custom_resource: bool
+) -> None:
+    items = [{"metadata": {"name": "guest", "uid": "1"}}]
+
+    def request(method: str, path: str, **_: Any) -> dict[str, Any]:
+        if method == "DELETE":
+            items.clear()
+        exists = has_custom_resource or path == "/api/v1/namespaces"
+        return {"items": list(items) if exists else []}
+
+    monkeypatch.setattr(volume_cleanup, "release_all", Mock())
+    cluster = Mock(client=Mock(request=request))
+    ending: list[str] = []
+
+    Sweep(cluster, [], [], dry_run=False, ending=ending).run([NAMESPACE, CLUSTER])
+
+    assert ending == in_background

@@ -43,6 +43,10 @@ class DrillEnvironment:
     """What a failover scenario works with: the clusters, the plan and its mechanism.
 
     ``path`` is the plan file; ``folder`` holds the files that the scenarios write.
+
+    For example::
+
+        assert failover.mechanism.status().active == failover.first
     """
 
     clusters: Mapping[str, Cluster]

@@ -43,7 +43,13 @@ class GuestOptions(BaseModel):
 
 
 class Guest(Tenant):
-    """A tenant with its own API server. ``cluster``, ``namespaces`` and ``personas`` are those on the host."""
+    """A tenant with its own API server. ``cluster``, ``namespaces`` and ``personas`` are those on the host.
+
+    For example::
+
+        for guest in guests:
+            assert cluster.resource("v1", "Namespace").find(guest.namespace)
+    """
 
     model: GuestModel
     order: TenantOrder
