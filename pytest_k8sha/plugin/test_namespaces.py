@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.plugin.backups import OpenBackups
@@ -20,6 +21,7 @@ from pytest_k8sha.plugin.running_test import ClusterInTest
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
+    from pytest_k8sha.faults.service_tests.service_address import ServiceAddress
     from pytest_k8sha.faults.service_tests.traffic import Traffic
     from pytest_k8sha.plugin.session import Session
 
@@ -36,8 +38,9 @@ class TestNamespaces:
         self._item: Any = None
         self._fixture_requests: list[pytest.FixtureRequest] = []
         self._clusters: list[Cluster] = []
+        self._tests: dict[str, ClusterInTest] = {}
         self._names: dict[pytest.Item | pytest.FixtureRequest, str] = {}
-        self._addresses: dict[tuple[int, str, int], str] = {}
+        self._addresses: dict[tuple[int, str, int], ServiceAddress] = {}
         """By fixture request, uid of the Service, and port."""
         self._created: dict[tuple[int, str], str] = {}
         self._traffic: list[Traffic] = []
@@ -54,10 +57,11 @@ class TestNamespaces:
         cluster.note_namespace = partial(self._note, test)
         cluster.note_forward = partial(self._note_forward, test)
         cluster.await_applied = test.await_applied
-        cluster.await_before_forward = test.await_before_forward
+        cluster.await_before_forward = partial(self._await_backends, test)
         cluster.node_images.progress = self.session.progress.say
         self._backups.attach(cluster)
 
+        self._tests[cluster.name] = test
         self._clusters.append(cluster)
         cluster._fleet = self._clusters  # noqa: SLF001 - no part of the API
         cluster._expose = partial(self._expose, cluster)  # noqa: SLF001 - no part of the API
@@ -73,10 +77,21 @@ class TestNamespaces:
         key = (id(request), service["metadata"]["uid"], address.entry["port"])
         if key not in self._addresses:
             stack = ExitStack()
-            self._addresses[key] = stack.enter_context(address.exposed())
+            stack.enter_context(address.exposed())
+            self._addresses[key] = address
             stack.callback(self._addresses.pop, key, None)
             request.addfinalizer(stack.close)
-        return self._addresses[key]
+        return self._addresses[key].text
+
+    def _await_backends(self, test: ClusterInTest, timeout: float) -> None:
+        """Waits for the applied workloads of a cluster, and of the other clusters whose addresses it may call."""
+        deadline = clock.Deadline(timeout)
+        test.await_before_forward(timeout)
+
+        for address in list(self._addresses.values()):  # a copy, because another thread may add one
+            if address.cluster is not test.cluster:
+                self._tests[address.cluster.name].await_before_forward(deadline.left)
+                address.await_routing()
 
     def _note(self, test: ClusterInTest, namespace: str) -> None:
         """Notes a namespace for the test, and for a wider-scoped fixture that is being set up, until its teardown."""

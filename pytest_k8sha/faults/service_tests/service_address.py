@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.faults.probes.node_ports import address_of, entrance
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
+_ROUTING = 2.0
+"""Seconds for kube-proxy to route to a pod that has just become ready."""
+
 
 class ServiceAddress(ServiceRoute):
     """A route to one port of a Service, from the network of its nodes."""
+
+    text = ""
+    """``HOST:PORT``, while the Service is exposed."""
+    _endpoint = ("", 0)
+    _is_awaited = False
 
     def _validate(self) -> None:
         if built_in(self.service) != "Service":
@@ -26,15 +36,32 @@ class ServiceAddress(ServiceRoute):
             )
 
     @contextmanager
-    def exposed(self) -> Iterator[str]:
-        """Yields ``HOST:PORT`` of the Service's load balancer, or else of a node port."""
+    def exposed(self) -> Iterator[None]:
+        """Exposes the Service at its load balancer, or else at a node port."""
         with ExitStack() as stack:
             host, port = self._load_balancer() or self._node_port(stack)
             is_ipv6 = ":" in host
-            yield f"[{host}]:{port}" if is_ipv6 else f"{host}:{port}"
+            self._endpoint = (host, port)
+            self.text = f"[{host}]:{port}" if is_ipv6 else f"{host}:{port}"
+            yield
 
         if self.problem:
             raise Inconclusive(self.problem)
+
+    def await_routing(self) -> None:
+        """Waits briefly, and only once, while the node refuses connections."""
+        if self._is_awaited or not self.cluster.state.made:
+            return
+
+        self._is_awaited = True
+        wait_at_most(lambda: not self._is_refused(), timeout=_ROUTING)
+
+    def _is_refused(self) -> bool:
+        try:
+            socket.create_connection(self._endpoint, timeout=_ROUTING).close()
+        except OSError as error:  # with Docker Desktop, this machine has no route to the nodes
+            return isinstance(error, ConnectionRefusedError)
+        return False
 
     def _load_balancer(self) -> tuple[str, int] | None:
         service = self.service
