@@ -13,6 +13,7 @@ from pytest_k8sha import extension
 from pytest_k8sha.plugin import fixtures
 
 PUBLIC = [
+    "AccessResult",
     "Applier",
     "Cause",
     "Chaos",
@@ -30,12 +31,14 @@ PUBLIC = [
     "Inconclusive",
     "Judge",
     "K8shaError",
+    "NamespaceBackup",
     "NotEvaluated",
     "ObjectRef",
     "Options",
     "Overview",
     "Persona",
     "Probe",
+    "ReachResult",
     "Release",
     "ReleaseFailed",
     "RequestFailed",
@@ -47,6 +50,7 @@ PUBLIC = [
     "Tenant",
     "Users",
     "Verdict",
+    "Writes",
     "apiread",
     "apiwrite",
     "availability",
@@ -72,7 +76,7 @@ def test_every_public_name_resolves() -> None:
 
 def _types_that_are_not_exported(annotation: str) -> set[str]:
     standard = {"AbstractContextManager", "Any", "Callable", "Iterator", "None", "Path"}
-    return set(re.findall(r"\b[A-Z]\w+", annotation)) - standard - set(PUBLIC)
+    return set(re.findall(r"\b[A-Z]\w+", annotation)) - standard - set(pytest_k8sha.__all__)
 
 
 @pytest.mark.parametrize(
