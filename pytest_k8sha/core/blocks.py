@@ -6,16 +6,20 @@ context manager is noted when it is created, and the plugin fails a test that ha
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, TypeVar
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import wraps
+from typing import TYPE_CHECKING, Generic, ParamSpec, TypeVar
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
+    from contextlib import AbstractContextManager, _GeneratorContextManager
     from types import TracebackType
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 # This belongs to the process, since a test can create a probe without any fixture, and in any thread.
@@ -28,6 +32,25 @@ def must_enter(call: str, manager: AbstractContextManager[_T]) -> AbstractContex
     block = _Block(call, manager)
     note_created(block, call)
     return block
+
+
+def required_contextmanager(
+    function: Callable[_P, Iterator[_T]],
+) -> Callable[_P, _GeneratorContextManager[_T]]:
+    """Like `contextlib.contextmanager`, with the rule of `must_enter`. The result still works as a decorator."""
+
+    @contextmanager
+    def entered(key: object, start: Callable[[], Iterator[_T]]) -> Iterator[_T]:
+        note_entered(key)
+        yield from start()
+
+    @wraps(function)
+    def create(*args: _P.args, **kwargs: _P.kwargs) -> _GeneratorContextManager[_T]:
+        key = object()
+        note_created(key, function.__name__)
+        return entered(key, lambda: function(*args, **kwargs))
+
+    return create
 
 
 def note_created(manager: object, call: str) -> None:

@@ -9,6 +9,7 @@ from typing import Any, Self, TypedDict, Unpack
 
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `reports.fields` reads the annotation
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.truth import is_true
 
 NOT_APPLICABLE = "not-applicable"
 """The code of a subject that was read, and is exempt from the rule."""
@@ -138,7 +139,8 @@ class Finding:
     @staticmethod
     def that(condition: bool, subject: Any, seen: str, **details: Unpack[Details]) -> Finding:  # noqa: FBT001
         """`passed` if ``condition`` is true, and `failed` otherwise."""
-        return _create(Verdict.PASSED if condition else Verdict.FAILED, subject, seen, details)
+        verdict = Verdict.PASSED if is_true(condition) else Verdict.FAILED
+        return _create(verdict, subject, seen, details)
 
     @property
     def is_passed(self) -> bool:

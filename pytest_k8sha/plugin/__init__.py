@@ -95,6 +95,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Rejects a search that would not run. Also applies ``NODE[``, the prefix that ``--skip`` passes to pytest, to a
     test without parameters."""
     for item in items:
+        if any(marker.name.startswith("k8sha_") for marker in item.iter_markers()):
+            from pytest_k8sha.plugin.marker_checks import check_markers
+
+            check_markers(item, uses_plugin=ROOT_FIXTURE in getattr(item, "fixturenames", ()))
+
         is_unittest = type(item).__name__ == "TestCaseFunction"
         is_searchable = not is_unittest and ROOT_FIXTURE in getattr(item, "fixturenames", ())
         if not is_searchable and item.get_closest_marker("k8sha_search"):

@@ -452,6 +452,9 @@ def eventually() -> Callable[..., Any]:
             config_maps = cluster.resource("v1", "ConfigMap")
             eventually(lambda: config_maps.find("kube-root-ca.crt", namespace), timeout=30)
     """
+    from functools import partial
+
+    from pytest_k8sha.core.truth import is_true
     from pytest_k8sha.core.wait import eventually as wait
 
-    return wait
+    return partial(wait, accept=is_true)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import dis
+import inspect
 from collections.abc import Generator
 
 import pytest
 
-from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.faults.calls.invariants import Invariants, describe_error
 from pytest_k8sha.plugin.item_state import case_of, is_search
 
@@ -27,6 +29,31 @@ def _forget(item: pytest.Item) -> None:
     del item.stash[_INVARIANTS]
 
 
+def _require_declared(item: pytest.Item) -> None:
+    """Raises `UsageError` if a test takes the fixture and never refers to it, as when the decorator is forgotten."""
+    if (
+        _INVARIANTS not in item.stash
+        or invariants_of(item)
+        or not isinstance(item, pytest.Function)
+    ):
+        return
+
+    function = inspect.unwrap(item.function)
+    if "invariant" not in inspect.signature(function).parameters:
+        return
+
+    # A test that does refer to it may declare an invariant for only some of its parameters.
+    for instruction in dis.get_instructions(function):
+        operand = instruction.argval
+        if "invariant" in (operand if isinstance(operand, tuple) else [operand]):
+            return
+
+    raise UsageError(
+        "the test takes the fixture `invariant`, and declares none",
+        remedy="put @invariant above the function with the assertions",
+    )
+
+
 class InvariantCheck:
     """The hook for tests without a search. A search checks the invariants after each of its runs."""
 
@@ -45,6 +72,7 @@ class InvariantCheck:
                 error.add_note(f"the invariant {name} is violated too: {describe_error(violation)}")
             raise
 
+        _require_declared(item)
         try:
             invariants_of(item).check().require_held()
         except Inconclusive:

@@ -127,6 +127,12 @@ def needs_of(item: Any) -> Needs:
     clusters = _marker_argument(item, "k8sha_clusters", int) or 1
     requires: list[str] = []
     for marker in item.iter_markers("k8sha_requires"):
+        if marker.kwargs or not all(isinstance(word, str) for word in marker.args):
+            raise UsageError(
+                "the marker k8sha_requires takes only strings",
+                value=marker.kwargs or marker.args,
+                remedy='such as k8sha_requires("nodes:real", "zones>=2")',
+            )
         requires += marker.args
 
     impact = Impact.parse(level) if level else None

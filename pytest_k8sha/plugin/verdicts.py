@@ -190,6 +190,8 @@ class Verdicts:
             self._report_unusable(report, unusable)
             return
 
+        if error is None and _has_unjudged_findings(case):
+            case.judged = True
         if error is None and case.judged:
             error = _caught_refusal(case)
 
@@ -345,6 +347,14 @@ def _error_of(case: Case, call: pytest.CallInfo[None]) -> BaseException | None:
     if isinstance(error, AssertionError) and call.when == "setup":
         return Inconclusive(f"the set-up failed: {error}")  # nothing was checked yet
     return error
+
+
+def _has_unjudged_findings(case: Case) -> bool:
+    """Whether a test got the fixture `judge` from ``request.getfixturevalue``, and gave it a problem."""
+    request = getattr(case.item, "_request", None)
+    if case.judged or not request or "judge" not in request.fixturenames:
+        return False
+    return any(finding.is_failed or finding.is_inconclusive for finding in case.judge.findings)
 
 
 def _caught_refusal(case: Case) -> ConnectionDisabled | None:

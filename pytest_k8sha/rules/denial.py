@@ -5,10 +5,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.blocks import required_contextmanager
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 
 if TYPE_CHECKING:
@@ -132,7 +132,7 @@ def judge_denial(judge: Judge, subject: object, error: Exception, by: tuple[str,
         judge.inconclusive(subject, f"an error is not a denial: {error}")
 
 
-@contextmanager
+@required_contextmanager
 def expect_denied(
     judge: Judge,
     subject: object,

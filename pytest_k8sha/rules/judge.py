@@ -12,6 +12,7 @@ from pytest_k8sha.core.finding import Details, Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.core.truth import is_true
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -114,7 +115,7 @@ class Judge:
 
     def control(self, condition: bool, what: str, *, remedy: str = "") -> bool:  # noqa: FBT001
         """Records a positive control. If it fails, the check is inconclusive. ``what`` describes what must work."""
-        if not condition:
+        if not is_true(condition):
             reason = f"the check proves nothing, because it could not confirm that {what}"
             self.inconclusive(CONTROL, f"{reason}; remedy: {remedy}" if remedy else reason)
         return condition

@@ -28,7 +28,7 @@ def test_pair(tenant):
     allowed, reason = tenant.admin.may("list", resource="secret", namespace=tenant.namespace)
     assert allowed is True
     assert "tenant-admins" in reason
-    with pytest.deprecated_call():
+    with pytest.warns(UserWarning):
         assert tenant.admin.may("list", resource="secrets") == (False, "")
 """
 

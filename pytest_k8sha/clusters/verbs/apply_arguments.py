@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import UsageError
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
-_MISSPELLING = 0.75
+MISSPELLING = 0.75
 """The similarity from which one name counts as a misspelling of another."""
 _GZIP = b"\x1f\x8b"
 
@@ -41,7 +41,7 @@ def check_effect(
     """
     names = list(unused)
     for package in packages:
-        names = _not_mentioned(names, package)
+        names = not_mentioned(names, package)
 
     for name in names:
         _refuse_misspelling(name, objects)
@@ -56,13 +56,13 @@ def check_effect(
 
 def _refuse_misspelling(name: str, objects: Iterable[Mapping[str, Any]]) -> None:
     unfilled = manifests.placeholders(list(objects)) - {name}
-    intended = get_close_matches(name, ["namespace", *sorted(unfilled)], n=1, cutoff=_MISSPELLING)
+    intended = get_close_matches(name, ["namespace", *sorted(unfilled)], n=1, cutoff=MISSPELLING)
     if intended:
         remedy = f"write {intended[0]}=…, or remove the argument"
         raise UsageError("nothing uses this argument of `apply`", value=name, remedy=remedy)
 
 
-def _not_mentioned(names: list[str], package: Path) -> list[str]:
+def not_mentioned(names: list[str], package: Path) -> list[str]:
     """Returns the names that are in no file of a chart. Its default values need not declare all that it uses."""
     for file in [package, *package.rglob("*")]:
         if not (names and file.is_file()):

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.answers import YesOrNo
 from pytest_k8sha.core.condition_source import expression
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.text import one_line
@@ -113,6 +114,8 @@ class Invariants:
         except caught as error:
             return error
 
+        if isinstance(result, YesOrNo):
+            return None if result else AssertionError(str(result))
         if result is False:
             return AssertionError("it returned False")
         # A tuple, a generator or a difference would otherwise always pass.

@@ -159,7 +159,7 @@ def _require_verb(client: Client, verb: str, kind: Kind, subresource: str) -> No
         return
 
     path = f"{kind.plural}/{subresource}" if subresource else kind.plural
-    if not _is_in_a_role(client, verb, path):
+    if verb in VERBS or not _is_in_a_role(client, verb, path):
         raise UsageError(f"the resource {path} has no such verb", value=verb, allowed=verbs)
 
 

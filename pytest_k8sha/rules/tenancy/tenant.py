@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.clusters.reach_verbs import ReachSpec
 from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.core import caller
 from pytest_k8sha.core.answers import AccessResult, ReachResult
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.lazy import cached_property
@@ -246,7 +246,7 @@ class Persona:
             remedy = 'pass namespace=…, or namespace="*" to ask about all namespaces at once'
             if kind:
                 raise UsageError(problem, remedy=remedy)
-            warnings.warn(f"{problem}; {remedy}", DeprecationWarning, stacklevel=2)
+            caller.warn(f"{problem}; {remedy}")
 
         attributes = replace(request, namespace="") if is_everywhere else request
         allowed, reason = authorize(self, **vars(attributes))

@@ -11,6 +11,7 @@ from pytest_k8sha.rules.check_index import bundled_checks
 from pytest_k8sha.systems.helm.releases import simulation, sources
 from pytest_k8sha.systems.helm.releases import values as value_files
 from pytest_k8sha.systems.helm.releases.configuration import Configuration
+from pytest_k8sha.systems.helm.releases.keywords import check_keywords
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.release import Release, Values, as_list
 from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner, helm_version
@@ -76,6 +77,7 @@ class Helm:
         resolved = sources.resolve(
             chart, folder, version=version, repo=repo, revision=revision, search=search
         )
+        check_keywords(self.install, keywords, [resolved.path])
 
         name = name or sources.release_name(resolved)
         namespace = namespace or self._cluster.namespace
@@ -131,6 +133,9 @@ class Helm:
             timeout=timeout,
         )
 
+        charts = {each.chart.path for case in cases for each in (case.new, case.old) if each}
+        check_keywords(self.check, keywords, charts)
+
         histories = UpgradeTester(self._context).run(cases)
         self._context.run_checks(ids, {"release_histories": lambda: histories})
 
@@ -144,7 +149,10 @@ class Helm:
 
         is_simulated = simulation.is_needed(self._cluster)
         possible = [name for name, spec in specs.items() if not (is_simulated and spec.requires)]
-        return [check_id for check_id in possible if check_id not in skip]
+        remaining = [check_id for check_id in possible if check_id not in skip]
+        if not remaining:
+            raise UsageError("skip leaves no check to run", remedy="skip fewer checks")
+        return remaining
 
 
 def _paths(paths: Paths) -> list[Path]:

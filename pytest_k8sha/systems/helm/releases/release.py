@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.systems.helm.releases import sources
 from pytest_k8sha.systems.helm.releases import values as value_files
 from pytest_k8sha.systems.helm.releases.configuration import Configuration
+from pytest_k8sha.systems.helm.releases.keywords import check_keywords
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.release_context import ReleaseContext
@@ -98,6 +99,7 @@ class Release:
             target = sources.resolve(
                 chart, folder, version=version, repo=repo, revision=revision, search=search
             )
+        check_keywords(self.upgrade, keywords, [target.path])
 
         kept = current.options if values is None else ()
         added = value_files.options(folder, as_list(values or ()), keywords, search)

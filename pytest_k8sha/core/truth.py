@@ -1,0 +1,32 @@
+"""Refuses conditions that are true only because of their type."""
+
+from __future__ import annotations
+
+import inspect
+
+from pytest_k8sha.core.errors import UsageError
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+def is_true(condition: object) -> bool:
+    """Like `bool`. Raises `UsageError` for a condition that was not evaluated, and so would always hold."""
+    if isinstance(condition, bool):
+        return condition
+
+    if inspect.iscoroutine(condition):
+        condition.close()  # or Python also warns that it was never awaited
+        raise _always_true("a coroutine", "use a function without `async`")
+    if inspect.isgenerator(condition) or isinstance(condition, map | filter):
+        raise _always_true("an iterator", "put it into all(…), any(…) or list(…)")
+    if inspect.isroutine(condition):
+        raise _always_true("a function", "call it")
+
+    match condition:
+        case tuple((False, str())) if condition:
+            raise _always_true("a pair of False and a message", "leave the message out")
+    return bool(condition)
+
+
+def _always_true(kind: str, remedy: str) -> UsageError:
+    return UsageError(f"the condition is {kind}, which is always true", remedy=remedy)
