@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.disaster_recovery.databases import discovery
 from pytest_k8sha.disaster_recovery.databases.database import await_primary, primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.faults.probes.writes import Outcome, Record
@@ -65,13 +66,24 @@ class DatabaseStore(ClusterStore):
         if self._idle:
             return self._idle.pop()
 
-        members = sorted(self._database.members())
+        members = sorted(self._database.members() or self._members_after_rollout())
         if not members:
             raise StoreUnavailable(f"{self._database} has no pod")
 
         member = next((name for name in members if name > self._member), members[0])
         self._member = member
         return member, self._database.connect(member, self._table)
+
+    def _members_after_rollout(self) -> list[str]:
+        """Finds the pods again: a database knows them by their ReplicaSet, which a Deployment's rollout replaces."""
+        database = self._database
+        if not isinstance(database, PodDatabase):
+            return []
+
+        for current in discovery.discover(database.cluster, [database.namespace]):
+            if str(current) == str(database):
+                database.containers = current.containers
+        return database.members()
 
     def _read_member(self, member: str) -> list[Record]:
         with (
