@@ -101,7 +101,8 @@ class ContinuousWrites(FaultObserver):
         finally:
             self._has_ended = True
             is_judged = bool(self.timeline.data["objective"])
-            self.timeline.end([*self._faults, *self._other_faults], "" if is_judged else problem)
+            faults = [*self._faults, *self._other_faults]
+            self.timeline.end(faults, self._stream.acknowledgements(), "" if is_judged else problem)
             self._calls.await_running(min(WRITE_TIMEOUT, self._timeout))
 
     def before_fault(self, event: FaultEvent) -> None:

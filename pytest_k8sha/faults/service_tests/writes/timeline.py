@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, clause_data, fault_data
+from pytest_k8sha.faults.service_tests.writes.verdict import LONGEST_GAP
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.interval import Interval
@@ -46,11 +47,22 @@ class WritesTimeline:
     def add_judgements(self, judgements: Sequence[Judgement]) -> None:
         self.data["objective"] += [clause_data(judgement) for judgement in judgements]
 
-    def end(self, faults: Sequence[Fault], problem: str) -> None:
-        """``problem`` says why the objective was not evaluated."""
+    def end(self, faults: Sequence[Fault], acknowledged: Sequence[float], problem: str) -> None:
+        """``acknowledged`` has the time of each write, and ``problem`` says why the objective was not evaluated."""
+        self.data["acknowledged_spans"] = self._without_pauses(acknowledged)[:WINDOWS_KEPT]
         self.data["seconds"] = self._since_start(clock.now())
         self.data["faults"] = [fault_data(fault, self._began) for fault in faults]
         self.data["broken"] = problem
+
+    def _without_pauses(self, times: Sequence[float]) -> list[list[float]]:
+        """Returns the start and the end of each period in which the times follow each other closely."""
+        spans: list[list[float]] = []
+        for time in sorted(map(self._since_start, times)):
+            if spans and time - spans[-1][1] <= LONGEST_GAP:
+                spans[-1][1] = time
+            else:
+                spans.append([time, time])
+        return spans
 
     def _lost_spans(self, comparison: Comparison) -> list[list[float]]:
         """Returns the times of the first and the last acknowledgement of each run of lost writes."""

@@ -188,6 +188,7 @@ def test_a_standby_that_accepts_no_write_fails(pair: Pair) -> None:
 
     assert pair.east.is_up
     assert pair.judge.timelines[0]["broken"]
+    assert pair.judge.timelines[0]["acknowledged_spans"]
 
 
 def test_no_acknowledged_write_is_inconclusive(pair: Pair) -> None:
