@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.api import apiread as apiread
     from pytest_k8sha.faults.probes.api import apiwrite as apiwrite
     from pytest_k8sha.faults.probes.availability import Probe as Probe
-    from pytest_k8sha.faults.probes.availability import availability as availability
+    from pytest_k8sha.faults.probes.enforced_probe import availability as availability
     from pytest_k8sha.faults.probes.pod_target import inside as inside
     from pytest_k8sha.faults.probes.target import Target as Target
     from pytest_k8sha.plugin.chaos_fixture import Chaos as Chaos
@@ -102,7 +102,7 @@ _EXPORTS = {
     "nonce": "core.model:nonce",
     "apiread": "faults.probes.api:apiread",
     "apiwrite": "faults.probes.api:apiwrite",
-    "availability": "faults.probes.availability:availability",
+    "availability": "faults.probes.enforced_probe:availability",
     "inside": "faults.probes.pod_target:inside",
     "Target": "faults.probes.target:Target",
     "Cause": "rules.catalogue:Cause",

@@ -83,6 +83,7 @@ class TrafficSpec:
     tunnel: bool
     protocol: str = ""
     request: bytes = b""
+    objective: str | None = None
 
 
 class FaultInjector(Protocol):
@@ -107,6 +108,11 @@ class RunningTest(Protocol):
     def check(
         self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
     ) -> None: ...
+
+
+def cpu_resources(request: str, limit: str) -> Object:
+    """Returns the resources of a container. An empty ``limit`` means none."""
+    return {"requests": {"cpu": request}, "limits": {"cpu": limit} if limit else {}}
 
 
 class ResilienceVerbs(Verbs):
@@ -146,13 +152,16 @@ class ResilienceVerbs(Verbs):
         tunnel: bool = False,
         protocol: str = "",
         request: bytes = b"",
+        objective: str | None = None,
     ) -> AbstractContextManager[Users]:
         """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
         results::
 
-            with cluster.traffic("service/shop") as users:
+            with cluster.traffic("service/shop", objective="downtime <= 2s"):
                 cluster.restart("deployment/shop")
-            assert users.failed == 0
+
+        The end of the block raises `AssertionError` if the ``objective`` is missed. Without one, a failed request
+        fails the test, unless the test reads the results.
 
         The requests start before the block, and last until the pods that it replaced have terminated. With
         ``standby``, a request that this cluster does not answer goes to the same Service there.
@@ -161,7 +170,8 @@ class ResilienceVerbs(Verbs):
         health service, or the method that ``path`` names, such as ``/shop.Catalog/GetProduct``, with the serialized
         message ``request``.
 
-        Raises `Inconclusive` if requests fail before the block, or were not sent continuously.
+        Raises `Inconclusive` if requests fail before the block, or were not sent continuously, if the objective can
+        be neither confirmed nor refuted, and if the standby never served.
         """
         spec = TrafficSpec(
             target,
@@ -178,6 +188,7 @@ class ResilienceVerbs(Verbs):
             tunnel,
             protocol,
             request,
+            objective,
         )
         return self._test().traffic(spec)
 
@@ -233,6 +244,9 @@ class ResilienceVerbs(Verbs):
             with cluster.traffic("service/shop", standby=fleet["west"]) as users:
                 cluster.lose_cluster(seconds=5)
             assert users.answered_by["west"] > 0
+
+        To check the standby's data, use `cluster_lost`. When this call returns, the primary runs again, and may have
+        sent the writes that a real loss would have destroyed.
         """
         with self._test().faults("lose_cluster") as faults:
             self.await_applied()
@@ -256,7 +270,7 @@ class ResilienceVerbs(Verbs):
         Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
         """
         self.require_real_pods("flood")
-        resources = {"requests": {"cpu": cpu}, "limits": {"cpu": limit} if limit else {}}
+        resources = cpu_resources(cpu, limit)
         with self._test().faults("flood") as faults:
             return faults.flood(self._ready_workload(reference, namespace), resources, seconds)
 

@@ -35,8 +35,12 @@ class Undo:
     content_type: str | None = None
 
     def send(self, client: Client) -> None:
-        """Sends the request, ignoring 404. Raises `ApiError` and `TransportError`."""
+        """Sends the request, unless its object is gone or was replaced. Raises `ApiError` and `TransportError`."""
+        metadata = self.body.get("metadata") if isinstance(self.body, dict) else None
+        uid = (metadata or {}).get("uid") if self.method == "PATCH" else None
         with ApiError.suppress(404):
+            if uid and client.get(self.path)["metadata"]["uid"] != uid:
+                return
             client.request(self.method, self.path, body=self.body, content_type=self.content_type)
 
     @classmethod

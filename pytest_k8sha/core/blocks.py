@@ -1,4 +1,4 @@
-"""Context managers that a test must enter.
+"""Context managers that a test must enter, and results that it must not ignore.
 
 ``cluster.cluster_lost()`` without ``with`` does nothing, and the test would pass without its fault. So each such
 context manager is noted when it is created, and the plugin fails a test that has left one unused.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
-from typing import TYPE_CHECKING, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from pytest_k8sha.core.errors import K8shaError, UsageError
 
@@ -22,8 +22,10 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
-# This belongs to the process, since a test can create a probe without any fixture, and in any thread.
+# These belong to the process, since a test can create a probe without any fixture, and in any thread.
 _not_entered: dict[object, str] = {}
+_checks: list[Callable[[], None]] = []
+_timelines: list[Callable[[], list[dict[str, Any]]]] = []
 
 
 def must_enter(call: str, manager: AbstractContextManager[_T]) -> AbstractContextManager[_T]:
@@ -62,15 +64,36 @@ def note_entered(manager: object) -> None:
     _not_entered.pop(manager, None)
 
 
+def check_at_end(
+    check: Callable[[], None], timelines: Callable[[], list[dict[str, Any]]] = list
+) -> None:
+    """Has ``check`` called when the running test ends without an error. ``timelines`` returns what its report still
+    lacks by then, whatever the outcome."""
+    _checks.append(check)
+    _timelines.append(timelines)
+
+
+def unreported_timelines() -> list[dict[str, Any]]:
+    return [timeline for timelines in _timelines for timeline in timelines()]
+
+
+def run_checks() -> None:
+    """Calls the functions of `check_at_end`."""
+    for check in _checks:
+        check()
+
+
 def forget() -> None:
-    """Forgets the context managers of earlier tests."""
+    """Forgets the context managers and the results of earlier tests."""
     _not_entered.clear()
+    _checks.clear()
+    _timelines.clear()
 
 
 def require_entered() -> None:
     """Raises `UsageError` if a context manager was created and never entered."""
     calls = [f"{call}(…)" for call in dict.fromkeys(_not_entered.values())]
-    forget()
+    _not_entered.clear()
     if calls:
         raise UsageError(
             f"{' and '.join(calls)} had no effect without a with statement",

@@ -13,6 +13,7 @@
     │   ├── ActingFailed      the identity that should send it could not be assumed
     │   ├── ApiError          the server answered with a Status of 400 or more
     │   └── TransportError    no usable response: refused, reset, timed out, truncated
+    │       └── ClusterLost   the test has frozen the cluster; nothing was sent
     ├── WaitTimeout           a deadline passed; carries what was last seen
     ├── WaitFailed            the condition can no longer be met, such as for a pod without its image
     ├── Inconclusive          a check could neither pass nor fail
@@ -295,6 +296,22 @@ class TransportError(RequestError):
         self.method = method
         self.path = path
         super().__init__(f"{method} {path} got no answer ({kind}): {cause}")
+
+
+class ClusterLost(TransportError):
+    """A request was not sent, because the test has frozen its cluster."""
+
+    retryable = False
+
+    def __init__(self, cluster: str, *, method: str, path: str) -> None:
+        self.kind = "other"
+        self.method = method
+        self.path = path
+        K8shaError.__init__(
+            self,
+            f"cluster {cluster} cannot be used while it is lost",
+            remedy="use another cluster here, or move this call out of the block of cluster_lost()",
+        )
 
 
 class WaitTimeout(K8shaError):

@@ -120,12 +120,27 @@ def pytest_runtest_logstart() -> None:
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
-    """Fails a test that has created one of our context managers, and never entered it."""
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Fails a test that never entered one of our context managers, or ignored the result of a measurement."""
+    __tracebackhide__ = True
+    has_failed = True
+    try:
+        yield
+        has_failed = False
+    finally:
+        if _BLOCKS in sys.modules:
+            from pytest_k8sha.plugin.forgotten_steps import conclude
+
+            conclude(item, has_failed=has_failed)
+
+
+@pytest.hookimpl(wrapper=True, trylast=True)
+def pytest_runtest_teardown() -> Generator[None, None, None]:
+    """Checks the measurements that a fixture has kept running during the test."""
     __tracebackhide__ = True
     yield
     if _BLOCKS in sys.modules:
-        sys.modules[_BLOCKS].require_entered()
+        sys.modules[_BLOCKS].run_checks()
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import blocks, clock
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault
+from pytest_k8sha.plugin import forgotten_steps
 from pytest_k8sha.plugin.invariants import invariants_of
 from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case, case_of, is_search
 
@@ -223,6 +224,7 @@ def _run_once(case: Case) -> BaseException | None:
     earlier_timelines = len(judge.timelines)
     try:
         case.item.ihook.pytest_pyfunc_call(pyfuncitem=case.item)
+        forgotten_steps.conclude(case.item, has_failed=False)
     except (pytest.exit.Exception, NotEvaluated, UsageError):
         raise
     except (Exception, pytest.fail.Exception, pytest.skip.Exception) as error:  # noqa: BLE001 - whatever fails a test
@@ -233,6 +235,7 @@ def _run_once(case: Case) -> BaseException | None:
                 return AssertionError(str(finding))
         return None
     finally:
+        blocks.forget()  # what a failed run has left must not fail the next one
         if earlier_findings:
             del judge.findings[earlier_findings:]
         if earlier_timelines:

@@ -173,10 +173,15 @@ class Applier:
         return bool((obj["metadata"].get("labels") or {}).get(LABEL_RUN) == self._cluster.run.id)
 
 
-def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
+def prober(
+    session: Session, request: pytest.FixtureRequest, *, enforced: bool = True
+) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
-    uses the fixture `chaos`, the marker's objective is the default."""
+    uses the fixture `chaos`, the marker's objective is the default. Unless ``enforced``, the caller evaluates it."""
+    from pytest_k8sha.faults.probes import enforced_probe
     from pytest_k8sha.faults.probes.availability import availability
+
+    create = enforced_probe.availability if enforced else availability
 
     def start(target: str | Target, **options: Any) -> Probe:
         folder = session.options.out or (
@@ -187,7 +192,7 @@ def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Pr
         if "chaos" in request.fixturenames:
             options.setdefault("objective", request.getfixturevalue("chaos").objective)
 
-        return availability(target, journal=session.folder.journal, **options)
+        return create(target, journal=session.folder.journal, **options)
 
     return start
 

@@ -408,6 +408,8 @@ def diagnostics(_k8sha: Session, cluster: Cluster, request: pytest.FixtureReques
 def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
     """Starts a probe that measures the outages of a service during a block, like `pytest_k8sha.availability`.
 
+    The test fails unless the objective is met. For a Service, use `pytest_k8sha.Cluster.traffic`.
+
     The probe's process is journalled, and its samples are stored next to the record. In a test that uses `chaos`,
     the objective of the marker ``chaos`` is the default.
 

@@ -15,7 +15,6 @@ from pytest_k8sha.clusters.resilience_verbs import (
     Users,
 )
 from pytest_k8sha.clusters.verbs.verbs import START
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.blocks import must_enter
 from pytest_k8sha.core.errors import (
     ImpactRefused,
@@ -66,6 +65,7 @@ class ClusterInTest:
     fixture_namespaces: list[str] = field(default_factory=list)
     """The namespaces of the active fixtures that outlive a test."""
     _proxy: Proxy | None = None
+    _active_fault: str = ""
 
     def note_namespace(self, namespace: str) -> None:
         """Notes a namespace that an ordinary test used. Checks evaluate it, and a failure shows its state."""
@@ -120,7 +120,7 @@ class ClusterInTest:
         traffic = Traffic(self.cluster, spec)
         request = self._request
         with traffic.running(
-            prober(self.session, request), judge_of(request.node), self._namespaces
+            prober(self.session, request, enforced=False), judge_of(request.node), self._namespaces
         ) as users:
             self.running_traffic.append(traffic)
             try:
@@ -137,8 +137,18 @@ class ClusterInTest:
         from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
         self._permit(verb, Impact.DISRUPT)
-        with _never_skipped(verb):
-            yield WorkloadFaults(self.cluster, self.running_traffic)
+        if self._active_fault:
+            raise UsageError(
+                f"`{verb}` cannot start during `{self._active_fault}`: a cluster has one fault at a time",
+                remedy="put one fault after the other",
+            )
+
+        self._active_fault = verb
+        try:
+            with _never_skipped(verb):
+                yield WorkloadFaults(self.cluster, self.running_traffic)
+        finally:
+            self._active_fault = ""
 
     def writes(self, spec: WritesSpec) -> Writes:
         """Implements `Cluster.writes`: writes during the block, and reports the lost writes with the test."""
@@ -186,20 +196,19 @@ class ClusterInTest:
     def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
         from pytest_k8sha.faults.calls.engine import require_effect
         from pytest_k8sha.faults.calls.fault import CallFault
-        from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
+        from pytest_k8sha.faults.probes.fault_events import announced
 
         faults = list(map(CallFault.parse, lines))
         proxy = self.proxy("break_calls", [namespace])
-        marker = WorkloadFaults(self.cluster, self.running_traffic)
         since = len(proxy.calls())
         with (
             _never_skipped("break_calls"),
-            marker.marked(" and ".join(lines)) as fault,
+            announced(self.cluster.name, " and ".join(lines)) as event,
             proxy.injected(faults),
         ):
-            fault.end = clock.now()
+            event.injected()
             yield
-            marker.note_end()
+            event.before_undo()
 
         require_effect(faults, proxy.calls(since))
 

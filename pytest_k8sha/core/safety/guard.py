@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote, unquote
 
-from pytest_k8sha.core.errors import ImpactRefused
+from pytest_k8sha.core.errors import ClusterLost, ImpactRefused
 from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Run
 from pytest_k8sha.core.safety import secret_values
 
@@ -139,6 +139,8 @@ class Guard:
     uid: str = ""
     """The cluster's identity (uid of kube-system), written with each journal entry."""
     observer: Observer | None = None
+    is_lost: bool = False
+    """Whether a test has frozen the cluster, so that a request would only wait for its timeout."""
 
     def __post_init__(self) -> None:
         self._foreign: set[str] = set()
@@ -169,8 +171,11 @@ class Guard:
     def admit(
         self, method: str, path: str, query: Mapping[str, Any] | None, body: Any, identity: str = ""
     ) -> Ticket:
-        """Lets a request through, stamped and journalled, or raises `ImpactRefused`."""
+        """Lets a request through, stamped and journalled, or raises `ImpactRefused` or `ClusterLost`."""
         self.learn_secrets(path, body)
+        if self.is_lost:
+            raise ClusterLost(self.cluster, method=method, path=path)
+
         if _UNCLEAR.search(path) or ("%" in path and escape(unquote(path)) != path):
             raise ImpactRefused(
                 "the path is ambiguous, so the request was not sent",

@@ -15,6 +15,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
@@ -118,6 +119,8 @@ class Probe:
         self.timeout = timeout
         self.objective = objective
         self.faults: list[Fault] = []
+        self.unrecovered: list[Fault] = []
+        """The faults that were undone before the service had recovered."""
         self.path = samples
         """The sample file; None if the samples are not kept."""
         self.digest = ""
@@ -142,14 +145,19 @@ class Probe:
             file = self._start(stack)
             if self._settle > 0:
                 self._await_success(file)
-            self.began = self.began or clock.now()
-            self.started = clock.wall().isoformat(timespec="milliseconds")
+            self.count_from(self.began or clock.now())
             # The start succeeded, so the cleanup moves to `__exit__`.
             self._stack = stack.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
         self._stack.close()
+
+    def count_from(self, moment: float) -> None:
+        """Ignores the samples before ``moment``, which is on the monotonic clock."""
+        self.began = moment
+        started = clock.wall() - timedelta(seconds=clock.now() - moment)
+        self.started = started.isoformat(timespec="milliseconds")
 
     def halt(self) -> None:
         """Stops sending without waiting for requests in flight, so that several probes can stop at once. Idempotent."""
@@ -203,6 +211,7 @@ class Probe:
             relayed=target.relayed,
             unseen=target.unseen,
             has_baseline=self._has_baseline,
+            unrecovered=tuple(self.unrecovered),
         )
 
     def await_baseline(self, timeout: float = BASELINE) -> None:
@@ -235,20 +244,25 @@ class Probe:
             successes, _ = streak
             return f"{len(successes)} successes in a row; {self._describe_last_sample()}"
 
-        def is_steady(streak: tuple[list[Sample], float]) -> bool:
-            successes, seconds = streak
-            if len(successes) < STEADY_COUNT:
-                return False
-            return successes[-1].done - successes[0].sent >= seconds
-
         eventually(
             lambda: _latest_successes(self.samples(), since or 0.0),
             what=condition,
             timeout=timeout,
             interval=0.03,
-            accept=is_steady,
+            accept=_is_steady,
             describe=describe,
         )
+
+    def steady_until(self, since: float) -> float:
+        """Returns when the latest success was sent, if the requests after ``since`` show a recovery; otherwise minus
+        infinity. Times are on the monotonic clock."""
+        successes, seconds = _latest_successes(self.samples(), since)
+        if not _is_steady((successes, seconds)):
+            return -math.inf
+
+        # A few slow responses span that time too, but say little about the requests after them.
+        sent = [sample.sent for sample in successes]
+        return max(sent) if max(sent) - min(sent) >= seconds else -math.inf
 
     def judge(
         self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
@@ -386,25 +400,7 @@ def availability(
     samples: Path | str | None = None,
     journal: Journal | None = None,
 ) -> Probe:
-    """Returns an open-loop probe of a service from this machine: request k is sent at t0 + k / ``rate``, regardless of
-    earlier requests, and times out after ``timeout`` seconds.
-
-    For example::
-
-        with availability("http://127.0.0.1:8080/", objective="downtime <= 5s") as probe:
-            with probe.fault("the server is restarted"):
-                restart_server()
-            probe.await_recovery(60)
-        probe.judge(judge, "Service shop/web")
-
-    ``target`` is a `Target`, or a URL that one accepts. ``objective`` is, for example,
-    ``downtime <= 5s, error_rate < 0.1%``. ``settle`` is the timeout for the first success; 0 does not wait. ``samples``
-    is a file to keep the samples in, one per line; without it they are discarded when the probe ends. ``journal``
-    records the probe's process.
-
-    Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
-    timeout cannot resolve.
-    """
+    """Like `pytest_k8sha.availability`, for code that marks the faults and evaluates the probe itself."""
     if not SLOWEST <= rate <= FASTEST:
         raise UsageError("the rate must be 1 to 1,000 requests per second", value=rate)
     if not 0 < timeout <= 60:
@@ -446,6 +442,14 @@ def _as_missed(samples: list[Sample], numbers: set[int]) -> list[Sample]:
         else:
             result.append(sample)
     return result
+
+
+def _is_steady(streak: tuple[list[Sample], float]) -> bool:
+    """Returns whether a result of `_latest_successes` shows a recovery."""
+    successes, seconds = streak
+    if len(successes) < STEADY_COUNT:
+        return False
+    return successes[-1].done - successes[0].sent >= seconds
 
 
 def _latest_successes(samples: Sequence[Sample], since: float) -> tuple[list[Sample], float]:

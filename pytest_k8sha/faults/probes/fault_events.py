@@ -50,6 +50,8 @@ class FaultEvent:
     """Whether the fault stays until it is undone. A killed pod is replaced without that."""
     loses_cluster: bool = False
     """Whether the whole cluster, with its API server, is down."""
+    is_block: bool = False
+    """Whether the fault has no duration of its own, and lasts as long as a block of the test."""
 
     def injected(self, began: float | None = None, ended: float | None = None) -> None:
         """Reports that the fault is in effect. By default, its injection lasted from the announcement until now."""

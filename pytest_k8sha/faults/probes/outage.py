@@ -20,7 +20,7 @@ from itertools import groupby
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval, worst
-from pytest_k8sha.faults.probes.objective import Clause, Objective
+from pytest_k8sha.faults.probes.objective import TIMES, Clause, Objective
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import Course, Window, blind, course, quantile
 
@@ -149,6 +149,8 @@ class Outage:
     """What may fail for users while every sample succeeds (`pytest_k8sha.faults.probes.target.Target.unseen`)."""
     has_baseline: bool = False
     """Whether a baseline was measured before the first fault. If so, existing errors do not fail a clause."""
+    unrecovered: Sequence[Fault] = ()
+    """The faults that were undone before the service had recovered. The outage then has no known length."""
 
     @cached_property
     def steady_errors(self) -> SteadyErrors | None:
@@ -197,6 +199,11 @@ class Outage:
     @property
     def failed(self) -> int:
         return self.sent - self.outcomes[Outcome.OK]
+
+    @property
+    def failures(self) -> list[Sample]:
+        """The requests that failed."""
+        return [s for s in self.samples if s.outcome not in {Outcome.OK, Outcome.MISSED}]
 
     @property
     def never_up(self) -> bool:
@@ -269,7 +276,7 @@ class Outage:
     def recovery(self) -> Interval | None:
         """The longest recovery of all faults (see `recovery_of`); None where no fault was marked."""
         recoveries = [self.recovery_of(fault) for fault in self.faults]
-        return worst(recoveries) if recoveries else None
+        return self._unless_broken(worst(recoveries)) if recoveries else None
 
     def recovery_of(self, fault: Fault) -> Interval:
         """Returns the seconds from a fault until the service had recovered.
@@ -360,6 +367,11 @@ class Outage:
             reason = "the target never answered, so no outage can be measured"
             return Judgement(clause, value, Verdict.INCONCLUSIVE, reason)
 
+        for fault in self.unrecovered:
+            failure = self._failure_under(fault, clause)
+            if failure:
+                return failure
+
         verdict = clause.judge(value)
         reason = ""
         if verdict is Verdict.PASSED:
@@ -376,6 +388,25 @@ class Outage:
                 reason = f"{self.steady_errors}, too few to explain it"
 
         return Judgement(clause, value, verdict, reason)
+
+    def _failure_under(self, fault: Fault, clause: Clause) -> Judgement | None:
+        """Returns how a clause has failed under a fault from which the service did not recover; None if it has not."""
+        undone = fault.undone or math.inf
+        during = Outage([s for s in self.samples if fault.start <= s.scheduled <= undone])
+        if not during.failed or self.broken:
+            return None  # the probe has failed, not the service
+
+        if clause.figure in TIMES:
+            reason = (
+                f"it had not recovered {undone - fault.start:.1f} s after the fault ({fault.name})"
+            )
+            return Judgement(clause, self.figure(clause), Verdict.FAILED, reason)
+
+        # The successes after the undo would dilute a rate.
+        value = during.figure(clause)
+        if clause.judge(value) is Verdict.FAILED:
+            return Judgement(clause, value, Verdict.FAILED)
+        return None
 
     def _unmeasured_fault(self) -> str:
         """Describes a fault that was not measured because no request followed it; empty if there is none."""
@@ -429,5 +460,5 @@ class Outage:
         return math.isfinite(blind(self.samples, STEADY_SECONDS, first_fault_at))
 
     def _unless_broken(self, value: Interval) -> Interval:
-        """Returns a duration, without its upper bound if the probe ended early."""
-        return Interval(value.lo, math.inf) if self.broken else value
+        """Returns a duration, without its upper bound if the probe ended early, or an undo ended the outage."""
+        return Interval(value.lo, math.inf) if self.broken or self.unrecovered else value

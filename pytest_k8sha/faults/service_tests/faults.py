@@ -1,4 +1,4 @@
-"""Faults that target a workload's pods. Each is measured, and undone before the call returns."""
+"""Faults that target a workload's pods. Each is measured, and undone at the end of its block."""
 
 from __future__ import annotations
 
@@ -6,27 +6,27 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.objects import is_serving
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     Inconclusive,
     K8shaError,
-    TransportError,
-    UsageError,
     WaitFailed,
 )
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
 from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.fault_events import FaultEvent, announced
 from pytest_k8sha.faults.probes.measurement import Measurement
 from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.service_tests.lost_cluster import frozen
+from pytest_k8sha.faults.service_tests.lost_pod import LostPodEngine
 from pytest_k8sha.faults.service_tests.service_route import await_termination
 from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.cpu_usage import Meter, meter
@@ -42,61 +42,118 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
+SHORTEST_FLOOD = 10.0
+"""Seconds. A shorter load meets too few requests to show in their latency."""
 LEAST_FLOOD = 0.1
 """The minimum CPU usage, in cores, for a noisy neighbour's load to count."""
 
 
 @dataclass
 class WorkloadFaults:
-    """See `pytest_k8sha.clusters.resilience_verbs.ResilienceVerbs`. Each fault is marked on the running ``traffic``."""
+    """See `pytest_k8sha.clusters.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are spared."""
 
     cluster: Cluster
     traffic: Sequence[Traffic]
 
     def kill(self, workload: Object, container: str) -> str:
         """Kills a container of one ready pod, or the pod if the cluster allows only that. Returns the pod's name."""
-        pod = self._pods(workload)[0]["metadata"]
+        with self._killed(workload, container) as name:
+            return name
+
+    def drain(self, workload: Object, timeout: float) -> str:
+        """Runs `node_drained` with an empty block, and returns the node's name."""
+        with self.node_drained(workload, timeout, seconds=0.0) as node:
+            return node
+
+    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
+        """Runs `nodes_lost` for ``seconds``, and returns the name of the node or zone."""
+        with self.nodes_lost(workload, domain, seconds) as name:
+            return name
+
+    def lose_cluster(self, seconds: float) -> None:
+        """Runs `cluster_lost` for ``seconds``."""
+        with self.cluster_lost(seconds):
+            pass
+
+    def flood(self, workload: Object, resources: Object, seconds: float) -> float:
+        """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
+        with self._flooded(workload, resources, seconds) as cores:
+            pass
+        return min(cores)
+
+    @contextmanager
+    def _killed(self, workload: Object, container: str) -> Iterator[str]:
+        pod = self._pods(workload)[0]
+        name = pod["metadata"]["name"]
         action = (
             "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
         )
-        namespaces = [pod["namespace"]]
-        names = [pod["name"]]
-        accept = ["outage", "budget"]
-        experiment = pod_fault(
-            self.cluster, "kill", action, namespaces, names, container=container, accept=accept
-        )
-        with self._running(experiment, workload):
-            return str(pod["name"])
 
-    def drain(self, workload: Object, timeout: float) -> str:
-        """Drains the node with most of the workload's pods, if possible not one that `_spared` names. Returns it."""
+        experiment = self._pod_fault(pod, "kill", action, container=container)
+        with self._running(experiment, workload, f"pod {name} is killed", lasts=False) as event:
+            yield name
+            event.before_undo()
+
+    @contextmanager
+    def pod_lost(self, workload: Object) -> Iterator[str]:
+        """Keeps one ready pod down during the block, and yields its name."""
+        if self.cluster.capabilities.missing(["nodes:real"]):
+            with self._killed(workload, "") as name:  # a simulated pod has no container to stop
+                yield name
+            return
+
+        pod = self._pods(workload)[0]
+        name = pod["metadata"]["name"]
+        engine = LostPodEngine(self.cluster, pod)
+        timeout = START + pod["spec"].get("terminationGracePeriodSeconds", 0)
+
+        experiment = self._pod_fault(pod, "lose-pod", "kill", engine=engine, prove_within=timeout)
+        with self._running(experiment, workload, f"pod {name} is lost") as event:
+            yield name
+            _hold(event, None)
+
+    def _pod_fault(self, pod: Object, name: str, action: str, **options: Any) -> Experiment:
+        namespaces = [pod["metadata"]["namespace"]]
+        names = [pod["metadata"]["name"]]
+        accept = ["outage", "budget"]
+        return pod_fault(self.cluster, name, action, namespaces, names, accept=accept, **options)
+
+    @contextmanager
+    def node_drained(
+        self, workload: Object, timeout: float, seconds: float | None = None
+    ) -> Iterator[str]:
+        """Drains the node with most of the workload's pods, if possible not one that `_spared` names. Yields it."""
         pods = self._pods(workload)
         spared = self._spared()
         counts = Counter(pod["spec"]["nodeName"] for pod in pods)
         node: str = min(counts, key=lambda name: (name in spared, -counts[name], name))
-        with self._running(
-            node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout), workload
-        ):
+
+        experiment = node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout)
+        with self._running(experiment, workload, f"node {node} is drained") as event:
+            event.fault.end = clock.now()  # the evictions follow the cordon
             await_termination(self.cluster, workload["metadata"]["namespace"])
             before = {pod["metadata"]["uid"] for pod in pods if pod["spec"]["nodeName"] == node}
             current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
             if before <= {pod["metadata"]["uid"] for pod in current}:
                 remedy = (
-                    "a drain leaves pods of DaemonSets and pods without a controller; use lose_node"
+                    "a drain leaves pods of DaemonSets and pods without a controller; use node_lost"
                 )
                 raise Inconclusive(
                     f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy
                 )
 
             if workload["kind"] != "Pod":
-                try:
+                with suppress(WaitFailed):  # no other node takes the replacements
                     self.cluster.wait(workload, timeout=timeout)
-                except WaitFailed:  # no other node takes the replacements
-                    self.note_end()
-        return node
 
-    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
-        """Stops the node or zone with most of the workload's pods for ``seconds``, and returns its name."""
+            yield node
+            _hold(event, seconds)
+
+    @contextmanager
+    def nodes_lost(
+        self, workload: Object, domain: str, seconds: float | None = None
+    ) -> Iterator[str]:
+        """Stops the node or zone with most of the workload's pods during the block, and yields its name."""
         domains = {
             node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"]
             for node in self._nodes()
@@ -115,18 +172,13 @@ class WorkloadFaults:
         lost: str = min(counts.keys() - spared, key=lambda name: (-counts[name], name))
         nodes = [name for name in domains if domains[name] == lost]
         experiment = node_fault(self.cluster, f"lose-{domain}", "stop", nodes, prove_within=START)
-        with self._running(experiment, workload):
-            experiment.hold(seconds)
-            self.note_end()
-            restored_at = clock.now()
+        with self._running(experiment, workload, f"{domain} {lost} is lost") as event:
+            yield lost
+            _hold(event, seconds)
 
         if not self.cluster.capabilities.missing(["nodes:real"]):
             for pod in (pod for pod in pods if pod["spec"]["nodeName"] in nodes):
                 self._await_restart(pod)
-
-        # A second outage must not count toward the first recovery.
-        self._measurement.mark(Fault(f"{lost} returns", restored_at, clock.now()))
-        return lost
 
     def _await_restart(self, pod: Object) -> None:
         """Waits until a pod has restarted or is gone. After its node returns, a pod may be reported as ready before its
@@ -141,69 +193,52 @@ class WorkloadFaults:
 
         eventually(restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=START)
 
-    def lose_cluster(self, seconds: float) -> None:
-        """Freezes all nodes for ``seconds``. Raises `Inconclusive` if the API server still answers."""
-        cluster = self.cluster
-        journal = self.cluster.guard.journal
-        faults = cluster.provider.faults(cluster.state)
-        if not isinstance(faults, SupportsFreezeNodes):
-            problem = "this provider cannot stop a whole cluster"
-            remedy = "for other clusters, define the fault in a failover plan: docs/failover.md"
-            raise UsageError(problem, value=cluster.state.provider, allowed=["kind"], remedy=remedy)
+    @contextmanager
+    def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
+        """Freezes all nodes during the block."""
+        with frozen(self.cluster) as event:
+            yield
+            _hold(event, seconds)
 
-        with (
-            ClusterLock(cluster, "lose-cluster", seconds + START),
-            self.marked(f"{cluster.name} is lost") as fault,
-        ):
-            entry = (
-                journal.intent("fault", cluster=cluster.name, on="all nodes", member=0)
-                if journal
-                else 0
-            )
-            try:
-                faults.freeze_nodes()
-                fault.end = clock.now()
-                hold = clock.Deadline(seconds)
-                with suppress(TransportError):
-                    cluster.client.request("GET", "/version", timeout=1.0)
-                    raise Inconclusive(
-                        f"the API server of {cluster.name} answers although its nodes are frozen"
-                    )
+    @contextmanager
+    def cpu_flooded(self, workload: Object, resources: Object) -> Iterator[None]:
+        """Loads the CPUs of the workload's nodes during the block, and for at least `SHORTEST_FLOOD` seconds."""
+        with self._flooded(workload, resources, None):
+            shortest = clock.Deadline(SHORTEST_FLOOD)
+            yield
+            clock.pause(shortest.left)
 
-                clock.pause(hold.left)
-                self.note_end()
-            finally:
-                faults.heal()
-                if journal:
-                    journal.gone([entry])
-
-    def flood(self, workload: Object, resources: Object, seconds: float) -> float:
-        """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
+    @contextmanager
+    def _flooded(
+        self, workload: Object, resources: Object, seconds: float | None
+    ) -> Iterator[list[float]]:
+        """Yields a list that, after the block, has the cores that each load pod used."""
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
         image = escape_pods.ensure_image(cluster)
+        cores: list[float] = []
         with (
-            ClusterLock(cluster, "flood", seconds + START),
-            self.marked("a neighbour floods the CPUs") as fault,
+            ClusterLock(cluster, "flood", START),
+            announced(cluster.name, "a neighbour floods the CPUs") as event,
         ):
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
                 burners = [self._burner(node, namespace, image, resources) for node in nodes]
                 with escape_pods.running(cluster, burners) as pods:
                     before = self._meters(pods)
-                    fault.end = clock.now()
-                    clock.pause(seconds)
-                    self.note_end()
-                    used = min(map(Meter.since, self._meters(pods), before))
+                    event.injected()
+                    yield cores
+                    _hold(event, seconds)
+                    cores.extend(map(Meter.since, self._meters(pods), before))
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
                     cluster.delete_namespace(namespace, wait=False)
 
+        used = min(cores)
         if used < LEAST_FLOOD:
             raise Inconclusive(
                 f"the neighbour used only {used:.2f} CPUs, too little load", remedy="raise cpu=…"
             )
-        return used
 
     def _meters(self, pods: Sequence[Object]) -> list[Meter]:
         return parallel_map(lambda pod: meter(self.cluster, pod), pods, workers=None)
@@ -246,20 +281,17 @@ class WorkloadFaults:
         }
         return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
 
-    @property
-    def _measurement(self) -> Measurement:
-        return Measurement(traffic.probe for traffic in self.traffic)
-
     @contextmanager
-    def _running(self, experiment: Experiment, workload: Object) -> Iterator[None]:
-        """Runs an experiment during the block, marks it on the traffic, and then waits until the workload is ready."""
-        try:
-            with experiment.running():
-                yield
-        finally:
-            fault = experiment.report.as_fault()
-            if fault:
-                self._measurement.mark(fault)
+    def _running(
+        self, experiment: Experiment, workload: Object, name: str, *, lasts: bool = True
+    ) -> Iterator[FaultEvent]:
+        """Announces an experiment, runs it during the block, and then waits until the workload is ready."""
+        with announced(self.cluster.name, name, lasts=lasts) as event, experiment.running():
+            event.injected(*experiment.report.injected)
+            try:
+                yield event
+            finally:
+                event.fault.undone = clock.now()
 
         if workload["kind"] != "Pod":
             self.cluster.wait(workload)
@@ -267,9 +299,17 @@ class WorkloadFaults:
     @contextmanager
     def marked(self, name: str) -> Iterator[Fault]:
         """Marks the block as a fault on the timeline of the running traffic."""
-        fault = self._measurement.mark(Fault(name, clock.now()))
+        measurement = Measurement(traffic.probe for traffic in self.traffic)
+        fault = measurement.mark(Fault(name, clock.now()))
         yield fault
         fault.undone = clock.now()
+
+
+def _hold(event: FaultEvent, seconds: float | None) -> None:
+    """Keeps a fault in effect for ``seconds``, if it has a duration, and then as long as the measurements need it."""
+    event.is_block = seconds is None
+    clock.pause(seconds or 0.0)
+    event.before_undo()
 
 
 def _containers(pod: Object) -> set[str]:

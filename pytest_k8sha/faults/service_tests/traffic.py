@@ -8,18 +8,22 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube.objects import container_statuses
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import SETTLE, Probe
+from pytest_k8sha.faults.probes.fault_events import observing
 from pytest_k8sha.faults.probes.measurement import Measurement
+from pytest_k8sha.faults.probes.objective import FASTEST, TIMES, Objective, pace
 from pytest_k8sha.faults.probes.outage import LEAST, Fault
+from pytest_k8sha.faults.probes.recovery_watch import RecoveryWatch
 from pytest_k8sha.faults.probes.sample import Sample, completed
-from pytest_k8sha.faults.probes.summary import summary
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.service_tests import grpc_detection
 from pytest_k8sha.faults.service_tests.service_route import ServiceRoute, await_termination
+from pytest_k8sha.faults.service_tests.traffic_result import TrafficResult
 from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 from pytest_k8sha.rules.workloads.service_frontends import PATH
 
@@ -34,10 +38,13 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 PROTOCOLS = ("http", "grpc")
 SUCCESS = tuple(range(200, 300))
 """Excludes redirects: a proxy or a login page sends one whether or not the service is up."""
+DEFAULT_RATE = 20.0
+DEFAULT_TIMEOUT = 2.0
+"""The defaults of `Cluster.traffic`."""
 PROPAGATION = 3.0
 """Seconds for the last endpoint change to reach the nodes' routing rules. No API object reports when it has."""
 RECOVERY = 60.0
-"""The longest time, in seconds, that traffic continues after the block while requests still fail."""
+"""Seconds that traffic continues after the block while requests still fail, unless its objective allows more."""
 
 
 @dataclass(frozen=True)
@@ -82,29 +89,81 @@ class Traffic:
                 suffix = " (gRPC)" if _is_grpc(target) else ""
                 subject = f"service/{self.routes[0].name}{suffix}"
 
-            probe = self.probe = start_probe(target, rate=spec.rate, timeout=spec.timeout, settle=0)
-            users = self.users = MeasuredUsers(subject, spec.rate)
+            probe = self.probe = start_probe(target, settle=0, **self._probe_options())
+            self.users = MeasuredUsers(subject, probe.rate)
             measurement.add_probe(probe)
             self._await_steady(target, subject, not_ready)
-            block = Fault("the test's own changes", clock.now())
-            yield users
+
+            standby = spec.standby.name if spec.standby else ""
+            watch = RecoveryWatch(probe)
+            result = TrafficResult(subject, watch, self.users, standby, judge)
+            try:
+                state_before = self._state(namespaces())
+                block = Fault("the test's own changes", clock.now())
+                with observing(watch):
+                    yield self.users
+
+                self._await_effects(watch, block, namespaces())
+                is_unchanged = (
+                    state_before is not None and self._state(namespaces()) == state_before
+                )
+            except BaseException as error:
+                measurement.close()
+                result.report_interruption(error)
+                raise
+
+        result.mark_changes(block, is_unchanged=is_unchanged)
+        result.conclude("; ".join(route.problem for route in self.routes if route.problem))
+
+    def _probe_options(self) -> dict[str, Any]:
+        """Returns the rate, the timeout and the objective. The defaults are adapted to what the objective needs."""
+        spec = self._spec
+        rate = spec.rate
+        timeout = spec.timeout
+        if spec.objective is None:
+            return {"rate": rate, "timeout": timeout}
+
+        for clause in Objective.parse(spec.objective).clauses:
+            if clause.figure not in TIMES or clause.limit <= 0:
+                continue
+            if spec.rate == DEFAULT_RATE:
+                rate = min(max(rate, pace(clause.limit)), FASTEST)
+            if spec.timeout == DEFAULT_TIMEOUT:
+                timeout = min(timeout, clause.limit)
+
+        return {"rate": rate, "timeout": timeout, "objective": spec.objective}
+
+    def _state(self, namespaces: Sequence[str]) -> set[str] | None:
+        """Returns a value that differs after a change to a container or a Service; None if no objective needs it."""
+        clauses = self.probe.objective.clauses if self.probe.objective else ()
+        if not any(clause.figure == "recovery" for clause in clauses):
+            return None
+
+        state = set()
+        for namespace in {*namespaces, *(route.namespace for route in self.routes[:1])}:
+            for pod in self._cluster.resource("v1", "Pod").list(namespace):
+                state.add(pod["metadata"]["uid"])
+                state.update(status.get("containerID", "") for status in container_statuses(pod))
+
+            for service in self._cluster.resource("v1", "Service").list(namespace):
+                state.add(service["metadata"]["resourceVersion"])
+        return state
+
+    def _await_effects(self, watch: RecoveryWatch, block: Fault, namespaces: Sequence[str]) -> None:
+        """Keeps the traffic running until the changes of the block have taken effect, or the objective is missed."""
+        watch.mark_failbacks()
+        if not watch.has_missed_a_limit():
             for route in self.routes:
                 route.await_end_of_rollout()
 
-            for namespace in namespaces():
+            for namespace in namespaces:
                 await_termination(self._cluster, namespace)
 
-            block.end = clock.now()
-            clock.pause(PROPAGATION)
-            # The wait is for the recovery from the whole block. The report shows the single faults, if there are any.
-            marks = probe.faults
-            probe.faults = [block]
-            measurement.await_recovery(RECOVERY)
-            probe.faults = marks or [block]
+        block.end = clock.now()
+        clock.pause(PROPAGATION)
 
-        outage = probe.outage()
-        judge.timelines.append(summary(probe, outage, subject))
-        users.conclude(outage, "; ".join(route.problem for route in self.routes if route.problem))
+        watch.mark_failbacks()
+        watch.await_steady(block.end, RECOVERY)
 
     def _target(self, stack: ExitStack) -> Target:
         """Returns what the probe requests: a URL as it is, or a Service through a route that ``stack`` keeps open."""
@@ -189,7 +248,7 @@ class Traffic:
         """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
         delay."""
         probe = self.probe
-        count = max(LEAST, round(self._spec.rate))
+        count = max(LEAST, round(probe.rate))
 
         def latest() -> list[Sample]:
             return completed(probe.samples(), first=0)[-count:]
@@ -231,7 +290,7 @@ class Traffic:
                 remedy=self._remedy(target),
             ) from None
 
-        probe.began = steady[0].sent
+        probe.count_from(steady[0].sent)
 
     def _remedy(self, target: Target) -> str:
         """Returns what to do about a target that does not answer steadily."""

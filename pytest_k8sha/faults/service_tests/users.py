@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections import Counter
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.faults.probes.enforcement import NO_FAULT, describe_requests
 from pytest_k8sha.faults.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
-from pytest_k8sha.faults.probes.sample import Outcome, Sample
 from pytest_k8sha.faults.probes.windows import blind
+
+if TYPE_CHECKING:
+    from collections import Counter
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -21,6 +24,8 @@ class MeasuredUsers:
         self._rate = rate
         self._outage: Outage | None = None
         self._problem = ""
+        self.read: set[str] = set()
+        """The metrics that the test has read, of those that depend on the outcome of the requests."""
         self.fault_ends: list[float] = []
         """The times at which the test began to undo faults that would not have ended by themselves."""
 
@@ -43,10 +48,13 @@ class MeasuredUsers:
 
     def _rescued(self, outage: Outage) -> bool:
         """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
+        if outage.unrecovered:
+            return True
+
         span = max(STEADY_SECONDS, LEAST / self._rate)
         return any(
             end - span <= sample.sent <= end
-            for sample in _failures(outage)
+            for sample in outage.failures
             for end in self.fault_ends
         )
 
@@ -56,26 +64,32 @@ class MeasuredUsers:
 
     @property
     def failed(self) -> int:
+        self.read.add("failed")
         return self._measured().failed
 
     @property
     def downtime(self) -> float:
+        self.read.add("downtime")
         outage = self._measured()
         return math.inf if self._rescued(outage) else outage.total.hi
 
     @property
     def recovery(self) -> float:
+        self.read.add("recovery")
         recovery = self._measured().recovery
-        assert recovery is not None  # noqa: S101 - the block itself is marked where no fault is
+        if recovery is None:
+            raise Inconclusive(NO_FAULT)
         if self._rescued(self._measured()):
             return math.inf
         return recovery.hi
 
     @property
     def answered_by(self) -> Counter[str]:
+        self.read.add("answered_by")
         return self._measured().instances
 
     def latency(self, share: float = 0.99) -> float:
+        self.read.add("latency")
         return self._measured().latency(share).hi
 
     def __repr__(self) -> str:
@@ -84,24 +98,11 @@ class MeasuredUsers:
         if outage is None:
             return f"<traffic to {self._subject}>"
 
-        text = f"{outage.failed} of {outage.sent} requests to {self._subject} failed"
-        failures = _failures(outage)
-        if failures:
-            causes = Counter(
-                s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome
-                for s in failures
-            )
-            text += f" from {failures[0].sent - outage.began:.1f} s to {failures[-1].sent - outage.began:.1f} s: "
-            text += ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))
+        total, *by_fault = describe_requests(self._subject, outage)
+        text = "; ".join([total, *by_fault]) if len(by_fault) > 1 else total
         if self._rescued(outage):
             text += "; until the fault was undone"
         return f"<{text}>"
-
-
-def _failures(outage: Outage) -> list[Sample]:
-    return [
-        sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}
-    ]
 
 
 def _incomplete(outage: Outage, rate: float) -> str:

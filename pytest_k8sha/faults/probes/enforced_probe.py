@@ -1,0 +1,125 @@
+"""`pytest_k8sha.availability`: a probe that learns of the test's faults, and fails the test if it misses its objective.
+
+The suites judge their probes themselves, and use `pytest_k8sha.faults.probes.availability`.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.core import blocks
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes import enforcement
+from pytest_k8sha.faults.probes.availability import SETTLE, Probe
+from pytest_k8sha.faults.probes.availability import availability as plain_probe
+from pytest_k8sha.faults.probes.fault_events import observing
+from pytest_k8sha.faults.probes.recovery_watch import RECOVERY_UNDER_FAULT, RecoveryWatch
+from pytest_k8sha.faults.probes.summary import summary
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.faults.probes.target import Target
+    from pytest_k8sha.rules.judge import Judge
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+
+class _EnforcedProbe(Probe):
+    """It is evaluated when the test ends, since the test may still call `judge` after the block."""
+
+    _verdict: Verdict | None = None
+    """What `judge` has reported."""
+
+    def __enter__(self) -> Self:
+        blocks.note_entered(self)
+        super().__enter__()
+
+        self._watch = RecoveryWatch(self, only_blocks=True)
+        self._stack.enter_context(observing(self._watch))
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        was_interrupted = any(part is not None for part in exception)
+        awaits_verdict = self.objective is not None and self._verdict is None
+        try:
+            if awaits_verdict and self.faults and not (was_interrupted or self._halted):
+                self._watch.await_steady(self.faults[-1].end or 0.0, RECOVERY_UNDER_FAULT)
+        finally:
+            super().__exit__(*exception)
+
+        self._watch.mark_failbacks()
+        self._doubt = enforcement.INTERRUPTED if was_interrupted else self._watch.doubt
+        if self.objective is not None:
+            blocks.check_at_end(self._enforce, self._timelines)
+
+    def judge(
+        self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
+    ) -> None:
+        super().judge(judge, subject, name=name, about=about)
+        self._verdict = self.outage().verdict()
+
+    def _enforce(self) -> None:
+        # A pass from inside the block does not cover the requests that followed it.
+        if self._verdict in {None, Verdict.PASSED}:
+            outage = self.outage()
+            enforcement.enforce(self.target.name, outage, enforcement.evaluate(outage, self._doubt))
+
+    def _timelines(self) -> list[dict[str, Any]]:
+        outage = self.outage()
+        if self._verdict is not None and self._verdict is outage.verdict():
+            return []  # the judge has it
+
+        return [summary(self, outage, self.target.name, enforcement.evaluate(outage, self._doubt))]
+
+
+def availability(
+    target: str | Target,
+    *,
+    rate: float = 20.0,
+    timeout: float = 1.0,
+    objective: str | None = None,
+    settle: float = SETTLE,
+    samples: Path | str | None = None,
+    journal: Journal | None = None,
+) -> Probe:
+    """Returns an open-loop probe of a service from this machine: request k is sent at t0 + k / ``rate``, regardless of
+    earlier requests, and times out after ``timeout`` seconds.
+
+    For example::
+
+        with availability("http://127.0.0.1:8080/", objective="downtime <= 5s") as probe:
+            with probe.fault("the server is restarted"):
+                restart_server()
+
+    ``target`` is a `Target`, or a URL that one accepts. For a Service, use `Cluster.traffic`. ``objective`` is, for
+    example, ``downtime <= 5s, error_rate < 0.1%``. Unless it is met, the running test fails when it ends.
+
+    ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to keep the samples in, one
+    per line; without it they are discarded when the probe ends. ``journal`` records the probe's process.
+
+    Raises `UsageError` for a rate outside 1 to 1,000 per second, an invalid objective, or one that this rate and
+    timeout cannot resolve.
+    """
+    if isinstance(target, str) and target.lower().startswith(("service/", "services/", "svc/")):
+        raise UsageError(
+            "availability takes a URL, not the name of a Service",
+            value=target,
+            remedy=f'write `with cluster.traffic("{target}", objective=…):`',
+        )
+
+    validated = plain_probe(
+        target, rate=rate, timeout=timeout, objective=objective, samples=samples
+    )
+    probe = _EnforcedProbe(
+        validated.target,
+        rate=rate,
+        timeout=timeout,
+        objective=validated.objective,
+        settle=settle,
+        samples=validated.path,
+        journal=journal,
+    )
+    blocks.note_created(probe, "availability")
+    return probe

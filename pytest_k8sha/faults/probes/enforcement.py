@@ -1,0 +1,114 @@
+"""Fails a test whose requests have missed their objective, with the cause in the first lines."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.faults.probes.interval import Interval
+from pytest_k8sha.faults.probes.objective import Objective
+from pytest_k8sha.faults.probes.outage import Judgement, Outage
+from pytest_k8sha.faults.probes.sample import Outcome, Sample
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+INTERRUPTED = "an error ended the block before the measurement was complete"
+NO_FAULT = (
+    "there was no fault or change to recover from; inject a fault inside the block, "
+    "or limit downtime instead"
+)
+
+
+def evaluate(outage: Outage, doubt: str = "") -> list[Judgement]:
+    """Evaluates each clause of the objective, if there is one. With a ``doubt``, no clause passes."""
+    judgements = []
+    for clause in outage.objective.clauses if outage.objective else ():
+        if clause.figure == "recovery" and not outage.faults:
+            judgement = Judgement(clause, Interval(0.0, math.inf), Verdict.INCONCLUSIVE, NO_FAULT)
+        else:
+            (judgement,) = outage.judgements(Objective((clause,)))
+
+        if doubt and judgement.verdict is not Verdict.FAILED and not judgement.reason:
+            judgement = replace(judgement, verdict=Verdict.INCONCLUSIVE, reason=doubt)
+        judgements.append(judgement)
+    return judgements
+
+
+def enforce(subject: str, outage: Outage, judgements: Sequence[Judgement]) -> None:
+    """Raises `AssertionError` if a clause has failed, and otherwise `Inconclusive` unless all have passed."""
+    failed = [j for j in judgements if j.verdict is Verdict.FAILED]
+    if failed:
+        lines = [f"{subject} missed its objective {_describe_clause(j)}" for j in failed]
+        raise AssertionError("\n".join([*lines, *describe_requests(subject, outage)]))
+
+    undecided = [j for j in judgements if j.verdict is not Verdict.PASSED]
+    if undecided:
+        lines = [f"cannot tell whether {subject} meets {_describe_clause(j)}" for j in undecided]
+        raise Inconclusive("\n".join([*lines, *describe_requests(subject, outage)]))
+
+
+def require_no_failures(subject: str, outage: Outage) -> None:
+    """Raises `AssertionError` if a request failed. It is for results that have no objective, and that nobody read."""
+    if outage.failed:
+        remedy = (
+            "the test has no objective and does not check the results; "
+            'if some failures are acceptable, pass one such as objective="downtime <= 5s"'
+        )
+        raise AssertionError("\n".join([*describe_requests(subject, outage), remedy]))
+
+
+def describe_requests(subject: str, outage: Outage) -> list[str]:
+    """Returns a line about all failed requests, and one for each fault with the failures until the next."""
+    failures = outage.failures
+    total = f"{outage.failed} of {outage.sent} requests to {subject} failed"
+    if not failures:
+        return [total]
+
+    lines = [f"{total} {_describe_failures(failures, outage.began)}"]
+    faults = sorted(outage.faults, key=lambda fault: fault.start)
+    for position, fault in enumerate(faults, 1):
+        until = faults[position].start if position < len(faults) else math.inf
+        own = [sample for sample in failures if sample.sent < until]
+        failures = [sample for sample in failures if sample.sent >= until]
+
+        line = f"at {fault.start - outage.began:.1f} s: {fault.name}"
+        if own and len(faults) > 1:
+            line += f"; {len(own)} failed {_describe_failures(own, outage.began)}"
+        lines.append(line)
+    return lines
+
+
+def _describe_failures(failures: Sequence[Sample], began: float) -> str:
+    """Returns a text such as "from 1.0 s to 1.1 s: 2 refused"."""
+    causes: Counter[str] = Counter()
+    for sample in failures:
+        has_detail = sample.outcome in {Outcome.ERROR, Outcome.WRONG}
+        causes[sample.detail if has_detail else str(sample.outcome)] += 1
+
+    counts = ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))
+    return f"from {failures[0].sent - began:.1f} s to {failures[-1].sent - began:.1f} s: {counts}"
+
+
+def _describe_clause(judgement: Judgement) -> str:
+    clause = judgement.clause
+    if judgement.reason:
+        return f"{clause}: {judgement.reason}"
+
+    factor = 100 if clause.unit == "%" else 1
+    lo = judgement.value.lo * factor
+    hi = judgement.value.hi * factor
+    if math.isinf(lo):
+        return f"{clause}: too many requests failed"
+    if math.isinf(hi):
+        return f"{clause}: {clause.figure} was at least {lo:.3g} {clause.unit}"
+    if lo == hi:
+        return f"{clause}: {clause.figure} was {lo:.4g} {clause.unit}"
+
+    measured = f"{clause}: {clause.figure} was between {lo:.3g} and {hi:.3g} {clause.unit}"
+    if judgement.verdict is Verdict.FAILED:
+        return measured
+    return f"{measured}; a higher rate and a shorter timeout narrow this range"

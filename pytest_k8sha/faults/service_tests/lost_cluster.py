@@ -1,0 +1,104 @@
+"""Freezes all nodes of a cluster, and leaves it healthy afterwards."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from pytest_k8sha.clusters.kube.objects import is_ready, name_of
+from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
+from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError
+from pytest_k8sha.core.wait import await_no_problem, eventually, parallel_map
+from pytest_k8sha.faults.chaos.lock import ClusterLock
+from pytest_k8sha.faults.probes.control_plane import age, server_time
+from pytest_k8sha.faults.probes.fault_events import FaultEvent, announced
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import Cluster
+    from pytest_k8sha.clusters.providers.base import Faults
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+LEADERS = ("kube-controller-manager", "kube-scheduler")
+"""They exit when they find that their Lease has expired, and the kubelet starts them again."""
+FRESH_HEARTBEAT = 25.0
+"""The age, in seconds, up to which a node's Lease is renewed again before the node counts as unreachable."""
+RESTART_TIMEOUT = 360.0
+"""Seconds for the control plane to work again. The kubelet delays repeated restarts by up to five minutes."""
+
+
+@contextmanager
+def frozen(cluster: Cluster) -> Iterator[FaultEvent]:
+    """Freezes the cluster during the block. Raises `Inconclusive` if its API server still answers."""
+    faults = cluster.provider.faults(cluster.state)
+    if not isinstance(faults, SupportsFreezeNodes):
+        problem = "this provider cannot stop a whole cluster"
+        remedy = "for other clusters, define the fault in a failover plan: docs/failover.md"
+        raise UsageError(problem, value=cluster.state.provider, allowed=["kind"], remedy=remedy)
+
+    nodes = cluster.resource("v1", "Node").list()
+    journal = cluster.guard.journal
+    with (
+        ClusterLock(cluster, "lose-cluster", START + RESTART_TIMEOUT),
+        announced(cluster.name, f"{cluster.name} is lost", loses_cluster=True) as event,
+    ):
+        entry = 0
+        if journal:
+            entry = journal.intent("fault", cluster=cluster.name, on="all nodes", member=0)
+
+        try:
+            faults.freeze_nodes()
+            event.injected()
+            _require_silence(cluster)
+
+            cluster.guard.is_lost = True
+            yield event
+        finally:
+            cluster.guard.is_lost = False
+            _thaw(cluster, faults, [name_of(node) for node in nodes])
+            event.fault.undone = clock.now()
+            if journal:
+                journal.gone([entry])
+
+            _await_health(cluster, [name_of(node) for node in nodes if is_ready(node)])
+
+
+def _require_silence(cluster: Cluster) -> None:
+    with suppress(TransportError):
+        cluster.client.request("GET", "/version", timeout=0.5)
+        raise Inconclusive(
+            f"the API server of {cluster.name} answers although its nodes are frozen"
+        )
+
+
+def _thaw(cluster: Cluster, faults: Faults, nodes: list[str]) -> None:
+    try:
+        parallel_map(faults.resume_heartbeat, nodes, workers=None)
+        eventually(lambda: cluster.client.request("GET", "/readyz", timeout=5.0), timeout=30.0)
+    except K8shaError:
+        faults.heal()  # it repairs everything, but takes much longer
+
+
+def _await_health(cluster: Cluster, nodes: list[str]) -> None:
+    """Waits until pods can be scheduled and started again. Just after a freeze, every status is stale."""
+    thawed_at = eventually(lambda: server_time(cluster), timeout=START)
+    leases = cluster.resource("coordination.k8s.io/v1", "Lease")
+
+    def problem() -> str:
+        for name in LEADERS:
+            lease = leases.find(name, "kube-system")
+            if lease and age(lease, thawed_at):
+                return f"{name} has not renewed its Lease"
+
+        for name in nodes:
+            heartbeat_age = age(leases.get(name, "kube-node-lease"), thawed_at) or 0.0
+            node = cluster.resource("v1", "Node").get(name)
+            if heartbeat_age > FRESH_HEARTBEAT or not is_ready(node):
+                return f"node {name} is not ready"
+        return ""
+
+    goal = f"cluster {cluster.name} is healthy again"
+    await_no_problem(problem, goal=goal, timeout=RESTART_TIMEOUT)

@@ -1,0 +1,109 @@
+"""Evaluates the traffic of a test after it has stopped, and adds its timeline to the report."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import TYPE_CHECKING, Any
+
+from pytest_k8sha.core import blocks
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.faults.probes import enforcement
+from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, summary
+
+if TYPE_CHECKING:
+    from pytest_k8sha.faults.probes.outage import Fault, Judgement, Outage
+    from pytest_k8sha.faults.probes.recovery_watch import RecoveryWatch
+    from pytest_k8sha.faults.service_tests.users import MeasuredUsers
+    from pytest_k8sha.rules.judge import Judge
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+
+@dataclass
+class TrafficResult:
+    """``standby`` is the name of the standby cluster, or empty."""
+
+    subject: str
+    watch: RecoveryWatch
+    users: MeasuredUsers
+    standby: str
+    judge: Judge
+
+    def mark_changes(self, block: Fault, *, is_unchanged: bool) -> None:
+        """Marks the test's ``block`` as the cause of whatever no fault explains, such as the errors of a rollout."""
+        self.watch.mark_failbacks()
+        probe = self.watch.probe
+        first_fault = min((fault.start for fault in probe.faults), default=math.inf)
+        unexplained = [s for s in probe.outage().failures if block.start <= s.done < first_fault]
+
+        if unexplained:
+            block.end = unexplained[0].done  # the change had been made by then
+            probe.faults.insert(0, block)
+        elif not probe.faults and not is_unchanged:
+            probe.faults.append(block)
+
+    def conclude(self, route_problem: str) -> None:
+        """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
+        outage = self.watch.probe.outage()
+        incomplete = ""
+        try:
+            self.users.conclude(outage, route_problem)
+        except Inconclusive as error:
+            incomplete = str(error)
+
+        # Gaps in the samples prevent a pass, but the failures around them have happened.
+        doubt = incomplete or self.watch.doubt or self._unused_standby(outage)
+        judgements = enforcement.evaluate(outage, doubt)
+        self._report(outage, judgements)
+
+        enforcement.enforce(self.subject, outage, judgements)
+        if incomplete:
+            raise Inconclusive(incomplete)
+        if not judgements:
+            blocks.check_at_end(lambda: self._check_unread(outage))
+
+    def report_interruption(self, error: BaseException) -> None:
+        """Reports the requests until an error ended the block, and adds their failures to its message."""
+        self.watch.mark_failbacks()
+        outage = self.watch.probe.outage()
+        self._report(outage, enforcement.evaluate(outage, enforcement.INTERRUPTED))
+
+        if outage.failed:
+            error.add_note("\n".join(enforcement.describe_requests(self.subject, outage)))
+
+    def _check_unread(self, outage: Outage) -> None:
+        """Checks what a test without an objective has not looked at."""
+        if not self.users.read:
+            enforcement.require_no_failures(self.subject, outage)
+
+        unused_standby = self._unused_standby(outage)
+        if unused_standby and not outage.failed and "answered_by" not in self.users.read:
+            raise Inconclusive(unused_standby)
+
+    def _unused_standby(self, outage: Outage) -> str:
+        if not self.standby or outage.counted.instances[self.standby]:
+            return ""
+        return (
+            f"the standby {self.standby} served no request, so no failover was tested; "
+            "stop the primary inside the block, for example with cluster_lost(), or leave out standby="
+        )
+
+    def _report(self, outage: Outage, judgements: Sequence[Judgement]) -> None:
+        timeline = summary(self.watch.probe, outage, self.subject, judgements)
+        if self.standby:
+            timeline["answered"] = _answering_clusters(outage)[:WINDOWS_KEPT]
+        self.judge.timelines.append(timeline)
+
+
+def _answering_clusters(outage: Outage) -> list[dict[str, Any]]:
+    """Returns the periods in which one cluster answered every request, in seconds on the timeline."""
+    periods = []
+    sent = [sample for sample in outage.samples if sample.sent]
+    for name, group in groupby(sent, lambda sample: sample.instance if sample.ok else ""):
+        times = [round(sample.sent - outage.began, 4) for sample in group]
+        if name:
+            periods.append({"name": name, "start": times[0], "end": times[-1]})
+    return periods
