@@ -26,7 +26,7 @@ from pytest_k8sha.clusters.verbs.wait_arguments import WaitArguments
 from pytest_k8sha.clusters.verbs.wait_group import await_all
 from pytest_k8sha.core import caller, clock
 from pytest_k8sha.core.blocks import must_enter
-from pytest_k8sha.core.errors import NodesSimulated, UsageError
+from pytest_k8sha.core.errors import ClusterLost, NodesSimulated, UsageError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 
@@ -143,6 +143,9 @@ class Verbs:
 
         Returns dictionaries if the command can print JSON, otherwise text.
         """
+        if self.guard.is_lost:
+            raise ClusterLost(self.name, method="kubectl", path="")
+
         verb = kubectl.split(arguments)[:1]
         if (
             verb

@@ -108,9 +108,11 @@ class WorkloadFaults:
         timeout = START + pod["spec"].get("terminationGracePeriodSeconds", 0)
 
         experiment = self._pod_fault(pod, "lose-pod", "kill", engine=engine, prove_within=timeout)
-        with self._running(experiment, workload, f"pod {name} is lost") as event:
+        with (
+            self._running(experiment, workload, f"pod {name} is lost") as event,
+            _held(event, None),
+        ):
             yield name
-            _hold(event, None)
 
     def _pod_fault(self, pod: Object, name: str, action: str, **options: Any) -> Experiment:
         namespaces = [pod["metadata"]["namespace"]]
@@ -146,8 +148,8 @@ class WorkloadFaults:
                 with suppress(WaitFailed):  # no other node takes the replacements
                     self.cluster.wait(workload, timeout=timeout)
 
-            yield node
-            _hold(event, seconds)
+            with _held(event, seconds):
+                yield node
 
     @contextmanager
     def nodes_lost(
@@ -172,9 +174,11 @@ class WorkloadFaults:
         lost: str = min(counts.keys() - spared, key=lambda name: (-counts[name], name))
         nodes = [name for name in domains if domains[name] == lost]
         experiment = node_fault(self.cluster, f"lose-{domain}", "stop", nodes, prove_within=START)
-        with self._running(experiment, workload, f"{domain} {lost} is lost") as event:
+        with (
+            self._running(experiment, workload, f"{domain} {lost} is lost") as event,
+            _held(event, seconds),
+        ):
             yield lost
-            _hold(event, seconds)
 
         if not self.cluster.capabilities.missing(["nodes:real"]):
             for pod in (pod for pod in pods if pod["spec"]["nodeName"] in nodes):
@@ -196,9 +200,8 @@ class WorkloadFaults:
     @contextmanager
     def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
         """Freezes all nodes during the block."""
-        with frozen(self.cluster) as event:
+        with frozen(self.cluster) as event, _held(event, seconds):
             yield
-            _hold(event, seconds)
 
     @contextmanager
     def cpu_flooded(self, workload: Object, resources: Object) -> Iterator[None]:
@@ -227,8 +230,8 @@ class WorkloadFaults:
                 with escape_pods.running(cluster, burners) as pods:
                     before = self._meters(pods)
                     event.injected()
-                    yield cores
-                    _hold(event, seconds)
+                    with _held(event, seconds):
+                        yield cores
                     cores.extend(map(Meter.since, self._meters(pods), before))
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
@@ -305,9 +308,12 @@ class WorkloadFaults:
         fault.undone = clock.now()
 
 
-def _hold(event: FaultEvent, seconds: float | None) -> None:
-    """Keeps a fault in effect for ``seconds``, if it has a duration, and then as long as the measurements need it."""
+@contextmanager
+def _held(event: FaultEvent, seconds: float | None) -> Iterator[None]:
+    """Keeps a fault after the block: for ``seconds``, if it has a duration, and as long as the measurements need it."""
     event.is_block = seconds is None
+    yield
+
     clock.pause(seconds or 0.0)
     event.before_undo()
 

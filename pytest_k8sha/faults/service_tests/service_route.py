@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.verbs import START
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitFailed
+from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.node_ports import (
@@ -212,7 +212,8 @@ class ServiceRoute:
                         current = spec
             except K8shaError as error:
                 # No Service changes while the cluster is down.
-                if spec != current or not error.retryable:
+                is_down = error.retryable or isinstance(error, ClusterLost)
+                if spec != current or not is_down:
                     self.problem = (
                         f"the node port could not follow changes of service {self.name}: {error}"
                     )
