@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.errors import ClusterLost, Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
 from pytest_k8sha.faults.service_tests.writes.store import ClusterStore, StoreUnavailable
@@ -105,8 +106,10 @@ class ReadBack:
                 return True
 
             began = clock.now()
-            self._accepted.add(self._write_control(store, min(WRITE_TIMEOUT, self._timeout)))
-            records = self._calls.call(store.read, self._timeout)
+            with _using_only(store.name):
+                self._accepted.add(self._write_control(store, min(WRITE_TIMEOUT, self._timeout)))
+                records = self._calls.call(store.read, self._timeout)
+
             self._latency = clock.now() - began
             return any(record.seq in self._accepted for record in records)
 
@@ -164,3 +167,21 @@ class ReadBack:
         except WaitTimeout as error:
             problem = f"{source} could not be read within {self._timeout:g} s: {error.last}"
             raise Inconclusive(problem) from None
+
+
+@contextmanager
+def _using_only(name: str) -> Iterator[None]:
+    """Raises `Inconclusive` at once if a function that was given the cluster ``name`` calls a lost one."""
+    try:
+        yield
+    except StoreUnavailable as error:
+        cause = error.__cause__
+        while cause is not None and not isinstance(cause, ClusterLost):
+            cause = cause.__cause__ or cause.__context__
+        if cause is None:
+            raise
+
+        raise Inconclusive(
+            f"the write or read function was given {name}, but called a cluster that is lost",
+            remedy="let both use their first argument",
+        ) from None

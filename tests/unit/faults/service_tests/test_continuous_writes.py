@@ -14,7 +14,7 @@ import pytest
 
 from pytest_k8sha.clusters.kube.execute import Executed
 from pytest_k8sha.core import blocks, clock
-from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
 from pytest_k8sha.faults.probes.fault_events import announced
 from pytest_k8sha.faults.service_tests.writes import continuous
 from pytest_k8sha.faults.service_tests.writes.calls import StoreCalls
@@ -251,6 +251,16 @@ def test_reading_the_lost_primary_is_inconclusive(pair: Pair) -> None:
 def test_reading_the_storage_of_the_primary_is_inconclusive(pair: Pair) -> None:
     with pytest.raises(Inconclusive):
         pair.fail_over(pair.writes(read=lambda _: pair.east.data.copy()))
+
+
+def test_writing_to_the_lost_primary_is_not_blamed_on_the_standby(pair: Pair) -> None:
+    def write(_: Site, key: str, value: str) -> None:
+        if not pair.east.is_up:
+            raise ClusterLost("east", method="GET", path="/")
+        pair.east.write(key, value)
+
+    with pytest.raises(Inconclusive):
+        pair.fail_over(pair.writes(write))
 
 
 def test_reading_both_clusters_is_inconclusive(pair: Pair) -> None:
