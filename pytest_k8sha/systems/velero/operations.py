@@ -114,8 +114,15 @@ class Operation:
     def cancel_copies(self) -> None:
         """Cancels its unfinished copies of volumes, which would keep Velero from starting the next operation."""
         for volume_copy in self.volume_copies():
-            if value_at(volume_copy, "status.phase") not in _COPY_ENDED:
-                self._copies.patch(name_of(volume_copy), {"spec": {"cancel": True}}, self.namespace)
+            phase = value_at(volume_copy, "status.phase") or "New"
+            if phase in _COPY_ENDED:
+                continue
+
+            patch: Object = {"spec": {"cancel": True}}
+            if phase == "New":
+                # No node agent takes the copy of a pod that has not started, so none would cancel it.
+                patch["status"] = {"phase": "Failed", "message": "the test has ended"}
+            self._copies.patch(name_of(volume_copy), patch, self.namespace)
 
     def delete(self) -> None:
         """Deletes the object, and waits for Velero's finalizer. That leaves the data of a Backup in the store."""
