@@ -98,14 +98,9 @@ class ReadBack:
 
     acknowledged: int
     lost: int
-    corrupt: Count
     read_from: Text
     read_at: Number
     lost_spans: Annotated[tuple[Pair, ...], Else(())]
-
-    def __str__(self) -> str:
-        text = f"{self.lost:,} of {self.acknowledged:,} writes lost"
-        return f"{text}, {self.corrupt:,} corrupt" if self.corrupt else text
 
 
 @dataclass(frozen=True)
@@ -141,6 +136,8 @@ class Timeline:
     """Only for traffic with a standby."""
     writes: Annotated[ReadBack | None, Else(None)] = None
     """Only for continuous writes that were read back."""
+    acknowledged_spans: Annotated[tuple[Pair, ...] | None, Else(None)] = None
+    """The times in which writes were acknowledged. None for requests."""
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Timeline:
@@ -163,8 +160,7 @@ class Timeline:
     @property
     def is_of_writes(self) -> bool:
         """Whether it shows continuous writes, also if they could not be read back."""
-        figures = {*self.figures, *(clause.figure for clause in self.objective)}
-        return self.writes is not None or bool(figures & {"rpo", "lost_writes"})
+        return self.writes is not None or self.acknowledged_spans is not None
 
     def outcome_of(self, clause: Clause) -> str:
         """Returns what was measured for one of its clauses."""
@@ -172,9 +168,14 @@ class Timeline:
             return clause.measured
         if self.writes is None:
             return "not read back"
-        if clause.figure == "lost_writes":
-            return str(self.writes)
-        return f"{clause.measured}, {self.writes}"
+
+        total = f"of {self.writes.acknowledged:,} writes"
+        if clause.unit != "writes":
+            return f"{clause.measured}, {self.writes.lost:,} {total} lost"
+
+        # The clause for one member of a database has its own count.
+        state = "lost" if clause.figure == "lost_writes" else "altered"
+        return f"{interval(clause.value, '')} {total} {state}"
 
     @property
     def by_begin(self) -> list[Window]:

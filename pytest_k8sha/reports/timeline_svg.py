@@ -219,10 +219,9 @@ class _Drawing:
     def _writes(self, line: Timeline) -> None:
         """Draws when writes were acknowledged, which of them were lost, and when they were read back."""
         self._row_label("writes", self._y + 15)
-        self._box(0.0, line.seconds, self._y, 20, "tl-up", "acknowledged")
-        for window in line.windows:
-            end = line.seconds if window.end[1] is None else window.end[1]
-            self._box(window.start[0], end, self._y, 20, "tl-idle", "no write was acknowledged")
+        self._box(0.0, line.seconds, self._y, 20, "tl-idle", "no write was acknowledged")
+        for begin, last in (line.acknowledged_spans or ())[:_SPANS]:
+            self._box(begin, last, self._y, 20, "tl-acknowledged", "acknowledged")
 
         writes = line.writes
         if writes:
@@ -366,9 +365,9 @@ def _limit_span(line: Timeline, clause: Clause) -> tuple[float, float] | None:
 def _caption(line: Timeline) -> str:
     subject = line.subject[:100]
     if line.writes:
-        return (
-            f"{subject}, read back from {line.writes.read_from} (red: lost; grey: not acknowledged)"
-        )
+        return f"{subject}, read back from {line.writes.read_from} (green: acknowledged; red: lost)"
+    if line.is_of_writes:
+        return f"{subject}, not read back (green: acknowledged)"
 
     if not line.objective and "downtime" in line.figures:
         return f"{subject}: down for {interval(line.figures['downtime'], 's')}, no objective"
@@ -381,12 +380,12 @@ def _judgement(line: Timeline, clause: Clause) -> str:
 
 def _description(line: Timeline) -> str:
     """Describes a timeline for screen readers."""
-    parts = [f"{line.seconds:.1f} seconds of {line.target or 'a probe'}"]
+    parts = [f"{line.seconds:.1f} seconds of {line.target or line.subject or 'a probe'}"]
     parts += [_judgement(line, clause) for clause in line.objective]
     parts += [f"fault {f.name} at {f.start:.2f} s" for f in line.faults[:5]]
     parts += [f"down from {_moment(w.start)} to {_moment(w.end)} s" for w in line.by_begin[:5]]
     parts += [f"{span.name} answered from {span.start:.2f} s" for span in line.answered[:3]]
-    if not line.windows:
+    if not line.windows and not line.is_of_writes:
         parts.append("no request failed")
     return "; ".join(parts)
 

@@ -34,7 +34,7 @@ def writes(**changes: Any) -> dict[str, Any]:
         "started": "2026-03-02T08:00:01.000+00:00",
         "seconds": 7,
         "faults": [{"name": FAULT, "start": 2, "end": 2.2, "undone": 7}],
-        "windows": [{"start": [2, 2.1], "end": [7, None]}],
+        "acknowledged_spans": [[0, 2]],
         "objective": [{**clause, "lo": 10, "hi": 10, "verdict": "failed"}],
         "writes": {
             "acknowledged": 40,

@@ -64,6 +64,7 @@ def test_a_failover_is_one_drawing() -> None:
 
     assert spans(picture, "tl-hold") == [(3, 8)]
     assert spans(picture, "tl-answered") == [(0, 3), (5.1, 10)]
+    assert spans(picture, "tl-acknowledged") == [(1, 3)]
     assert spans(picture, "tl-lost") == [(2.5, 3)]
 
 
@@ -99,6 +100,17 @@ def test_a_missing_count_is_not_shown_as_no_loss(counts: Any) -> None:
     line = Timeline.read(writes(writes=counts))
 
     assert "0" not in line.outcome_of(line.objective[0])
+
+
+def test_writes_that_were_not_read_back_are_not_drawn_as_a_healthy_service() -> None:
+    assert spans(drawing(writes(writes=None, objective=[])), "tl-up") == []
+
+
+def test_the_clause_of_a_member_shows_its_own_count() -> None:
+    clause = {"text": "db-2 has every write", "figure": "lost_writes", "unit": "writes"}
+    line = Timeline.read(writes(objective=[{**clause, "lo": 3, "hi": 3}]))
+
+    assert "3 of 40" in line.outcome_of(line.objective[0])
 
 
 def test_a_row_without_an_objective_has_no_verdict(tmp_path: Path) -> None:
