@@ -31,7 +31,8 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     """Create clusters that are kept until `k8sha down NAME` or `k8sha down --all` deletes them.
 
     Without options: east and west, as `k8sha run` needs them. A later `k8sha run` or `pytest` reuses a cluster with the
-    same name and options. The run, not this command, acts on the keys apply, images, build and tenants.
+    same name and options. The run, not this command, acts on the keys apply, images, build, tenants and
+    chaos_mesh.
     """
     with console.working("creating clusters") as progress:
         provisioner = _provisioner(progress)
@@ -57,7 +58,8 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
 def _ignored_keys(spec: FleetSpec, states: Mapping[str, ClusterState]) -> Iterator[str]:
     """Yields a warning for each cluster with keys that only a run acts on."""
     for name, order in spec.clusters.items():
-        keys = [key for key in ("apply", "images", "build", "tenants") if getattr(order, key)]
+        run_keys = ("apply", "images", "build", "tenants", "chaos_mesh")
+        keys = [key for key in run_keys if getattr(order, key)]
         if keys:
             yield f"warning: {name}: `k8sha up` ignores {', '.join(keys)}: pass the same options to `k8sha run`"
         if order.apply:

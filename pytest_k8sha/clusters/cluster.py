@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.backup_verbs import BackupVerbs
 from pytest_k8sha.clusters.capabilities import Capabilities, probe
+from pytest_k8sha.clusters.chaos_verbs import ChaosVerbs
 from pytest_k8sha.clusters.fault_blocks import FaultBlocks
 from pytest_k8sha.clusters.faults import journalled
 from pytest_k8sha.clusters.journalled_storage import JournalledStorage
@@ -60,7 +61,14 @@ namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
 class Cluster(
-    FaultBlocks, BackupVerbs, WriteVerbs, ResilienceVerbs, ReachVerbs, SetupVerbs, ServiceVerbs
+    ChaosVerbs,
+    FaultBlocks,
+    BackupVerbs,
+    WriteVerbs,
+    ResilienceVerbs,
+    ReachVerbs,
+    SetupVerbs,
+    ServiceVerbs,
 ):
     """One cluster of the fleet, used as its administrator. Tests get it from the fixture `cluster`::
 

@@ -19,6 +19,8 @@ from pydantic import (
     model_validator,
 )
 
+from pytest_k8sha.clusters.chart_spec import OptionalChart
+
 # Users' programs import these names from this module.
 from pytest_k8sha.clusters.expectations import Destination as Destination
 from pytest_k8sha.clusters.expectations import Expectations as Expectations
@@ -207,6 +209,11 @@ class ClusterOrder(BaseModel):
         description="the IP address of the cloud's metadata service: network checks connect to it from tenants' pods; "
         f"`{NOWHERE}`: they do not (default: {METADATA_SERVICE}, and `{NOWHERE}` for a cluster created for a run)",
     )
+    chaos_mesh: OptionalChart = Field(
+        default=None,
+        description="installs Chaos Mesh on a kind cluster: `true`, a version, or the path of a chart; "
+        "`+FILE.yaml` adds values",
+    )
 
     @field_validator("ceiling")
     @classmethod
@@ -232,6 +239,13 @@ class ClusterOrder(BaseModel):
             problem = f"the provider {self.provider} cannot copy images to its nodes"
             remedy = "use the provider kind, or push them to a registry that the nodes reach"
             raise UsageError(problem, value=", ".join([*self.build, *self.images]), remedy=remedy)
+
+        if self.chaos_mesh and not hasattr(provider, "install_chaos_mesh"):
+            raise UsageError(
+                "the key chaos_mesh needs a kind cluster",
+                value=self.provider,
+                remedy="use the provider kind, or omit the key and install Chaos Mesh yourself",
+            )
 
         options = provider.options.model_validate(self.keys)
         check_source = getattr(provider, "check_source", None)
@@ -316,6 +330,15 @@ def _validate_option(name: str, data: dict[str, Any], registry: Registry) -> Clu
             field = ".".join(map(str, detail["loc"]))
             problems.append(f"{field}: {_message(detail, allowed)}")
         raise UsageError(f"cluster {name}: {'; '.join(problems)}") from error
+
+    chart_paths = order.chaos_mesh.paths if order.chaos_mesh else []
+    for path in chart_paths:
+        if not path.exists():
+            raise UsageError(
+                f"cluster {name}: chaos_mesh names a path that does not exist",
+                value=str(path),
+                remedy="write true, a version or the path of a chart, and +FILE.yaml for each values file",
+            )
 
     return order
 
@@ -456,6 +479,13 @@ def _resolve_paths(
             )
         if order.restore:
             order.restore = absolute(order.restore, "clusters", name, "restore")
+
+        if order.chaos_mesh:
+            release = order.chaos_mesh
+            key = ("clusters", name, "chaos_mesh")
+            release.values = [absolute(path, *key) for path in release.values]
+            if release.chart:
+                release.chart = absolute(release.chart, *key)
 
         for i, tenant in enumerate(order.tenants):
             tenant_path = ("clusters", name, "tenants", i)

@@ -138,6 +138,9 @@ def _of_cluster(order: ClusterOrder, folder: Path) -> _Files:
         for path in filter(None, [tenant.template, *tenant.overlays]):
             yield from _of_manifests(path)
 
+    for path in order.chaos_mesh.paths if order.chaos_mesh else []:
+        yield from _of_manifests(path)
+
     if order.restore:
         yield from _of_restore_plan(order.restore)
 

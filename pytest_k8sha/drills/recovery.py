@@ -139,9 +139,13 @@ def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | Non
         raise UsageError("the killed drill has no open record", remedy=remedy)
     if result.plan.digest != drill.digest:
         raise UsageError("the drill file has changed since the drill was killed", remedy=remedy)
-    if checkpoint.overrides != {
-        name: order.model_dump_json() for name, order in drill.clusters.items()
-    }:
+
+    # Parsed again, because an earlier release wrote fewer keys.
+    overrides = {
+        name: ClusterOrder.model_validate_json(text).model_dump_json()
+        for name, text in checkpoint.overrides.items()
+    }
+    if overrides != {name: order.model_dump_json() for name, order in drill.clusters.items()}:
         raise UsageError(
             "the killed drill ran on other clusters", remedy="give the same --cluster or --fleet"
         )

@@ -92,8 +92,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Rejects a search that would not run. Also applies ``NODE[``, the prefix that ``--skip`` passes to pytest, to a
-    test without parameters."""
+    """Rejects a search or an experiment that would not run. Also applies ``NODE[``, the prefix that ``--skip``
+    passes to pytest, to a test without parameters."""
     for item in items:
         if any(marker.name.startswith("k8sha_") for marker in item.iter_markers()):
             from pytest_k8sha.plugin.marker_checks import check_markers
@@ -105,6 +105,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if not is_searchable and item.get_closest_marker("k8sha_search"):
             raise pytest.UsageError(
                 f"{item.nodeid}: k8sha_search needs a test function that uses the fixture `cluster`"
+            )
+
+        # Other projects have a marker of this name too, so only one with an experiment file is ours.
+        marker = item.get_closest_marker("chaos")
+        has_file = marker and any(
+            str(name).endswith((".yaml", ".yml", ".json")) for name in marker.args
+        )
+        if has_file and ROOT_FIXTURE not in getattr(item, "fixturenames", ()):
+            raise pytest.UsageError(
+                f"{item.nodeid}: the marker chaos needs a test that uses the fixture `cluster` or `fleet`"
             )
 
     prefixes = set(config.getoption("deselect") or ())

@@ -17,7 +17,7 @@ import pytest
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.plugin.item_state import case_of, uses_chaos
 from pytest_k8sha.plugin.twin_checks import twins
 
 if TYPE_CHECKING:
@@ -55,6 +55,7 @@ class ClusterLocks:
                     # On a copy, checks write to the namespaces that others read.
                     limit = Impact.EXERCISE if twins(self.session, [name]) else Impact.DISRUPT
                     alone = case.needs.impact is not None and case.needs.impact >= limit
+                    alone = alone or uses_chaos(item)
                     stack.enter_context(turn(folder / f"turn-{name}", alone=alone))
             return (yield)
 

@@ -426,16 +426,15 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
 
 @pytest.fixture
 def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.FixtureRequest) -> Chaos:
-    """Runs the experiments of the marker ``chaos``, or the test's own, while a probe measures the service.
+    """Runs Chaos Mesh manifests and other experiment files, in the test's namespace and under its traffic.
 
-    See docs/fault-injection.md.
+    See docs/chaos-mesh.md.
 
     For example::
 
-        @pytest.mark.chaos("restart-scheduler.yaml", objective="downtime <= 30s")
         def test_the_api_survives_a_restart_of_the_scheduler(chaos, cluster, availability):
-            with availability(pytest_k8sha.apiread(cluster), rate=10) as probe:
-                chaos.run(probe)
+            with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 30s"):
+                chaos.run("restart-scheduler.yaml")
     """
     from pytest_k8sha.plugin.chaos_fixture import chaos_of
 

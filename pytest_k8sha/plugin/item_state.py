@@ -151,6 +151,17 @@ def is_search(item: Any) -> bool:
     return bool(searches or replays)
 
 
+def has_chaos_marker(item: Any) -> bool:
+    """Returns whether a test asks for experiments. Without arguments, the marker is only a label for ``-m``."""
+    marker = item.get_closest_marker("chaos")
+    return marker is not None and bool(marker.args or marker.kwargs)
+
+
+def uses_chaos(item: Any) -> bool:
+    """Returns whether a test has the fixture `chaos`, or the marker."""
+    return "chaos" in getattr(item, "fixturenames", ()) or has_chaos_marker(item)
+
+
 def _marker_argument(item: Any, name: str, kind: type) -> Any:
     """Returns the only argument of a marker, or None if the test does not have the marker."""
     marker = item.get_closest_marker(name)

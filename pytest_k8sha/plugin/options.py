@@ -30,8 +30,8 @@ MARKERS = (
         "test is not evaluated on one that cannot"
     ),
     (
-        "chaos(*files, objective=None, abort=None): the experiments that the fixture `chaos` runs, files of "
-        "K8shaExperiment or of Chaos Mesh; `objective` applies to the probe; `abort`, such as 'error_rate > 50%', ends "
+        "chaos(*files, objective=None, abort=None): runs Chaos Mesh or K8shaExperiment files in the test's "
+        "namespace, under its traffic; `objective` applies to that traffic; `abort`, such as 'error_rate > 50%', ends "
         "a fault early"
     ),
     "k8sha_clusters(count): the number of clusters that the test needs at once, through the fixture `fleet`",
@@ -172,7 +172,7 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--k8sha-chaos-control",
         action="store_true",
-        help="before the experiments of a test that uses the fixture `chaos`, probe the service without a fault; the "
+        help="before the experiments of a test that uses `chaos`, probe the service without a fault; the "
         "report compares both, and a service that misses its objective without a fault is inconclusive",
     )
     group.addoption(

@@ -8,7 +8,7 @@ from pytest_k8sha.clusters.capabilities import check_words
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.plugin.activation import activate
 from pytest_k8sha.plugin.fault_search import SearchSpec
-from pytest_k8sha.plugin.item_state import is_search, needs_of
+from pytest_k8sha.plugin.item_state import has_chaos_marker, is_search, needs_of
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.tenancy.models.base import check_promises
 
@@ -28,7 +28,7 @@ def generate(metafunc: pytest.Metafunc) -> None:
         check_promises(needs.promises)
         if is_search(metafunc.definition):
             SearchSpec.of(metafunc.definition)
-        if "chaos" in metafunc.fixturenames:
+        if has_chaos_marker(metafunc.definition):
             from pytest_k8sha.plugin.chaos_fixture import read
 
             read(metafunc.definition)

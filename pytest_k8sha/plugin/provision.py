@@ -210,8 +210,12 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
     cluster = opened[name]
     order = opened.orders[name]
     ready = Readiness(facts=_facts(session, cluster))
-    step = "could not be read"
+    step = "could not install Chaos Mesh"
     try:
+        # First, because the capabilities include its API group.
+        _install_chaos_mesh(session, cluster)
+
+        step = "could not be read"
         capabilities = cluster.capabilities
         ready.capabilities = asdict(capabilities)
         ready.facts |= {
@@ -261,6 +265,25 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem
     return ready
+
+
+def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:
+    """Acts on the key ``chaos_mesh``. A run that may inject no fault installs nothing."""
+    order = session.spec.clusters.get(cluster.name)
+    if order is None or order.chaos_mesh is None:
+        return
+
+    impact = min(cluster.ceiling, session.options.impact or Impact.DISRUPT)
+    if impact < Impact.DISRUPT:
+        session.progress.say(
+            f"{cluster.name}: chaos_mesh is ignored: it needs the impact ceiling disrupt, not {impact}"
+        )
+        return
+
+    cluster.node_images.progress = session.progress
+    provider: Any = cluster.provider  # the spec has checked that it has this method
+    provider.install_chaos_mesh(cluster, order.chaos_mesh, session.progress)
+    vars(cluster).pop("capabilities", None)  # those of an existing cluster have been read already
 
 
 def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:

@@ -13,6 +13,7 @@ from pytest_k8sha.core import signals
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.pytest_command import TERMINAL_PLUGIN
 from pytest_k8sha.plugin import test_namespaces
+from pytest_k8sha.plugin.chaos_marker import ChaosMarker
 from pytest_k8sha.plugin.fault_search import FaultSearch
 from pytest_k8sha.plugin.invariants import InvariantCheck
 from pytest_k8sha.plugin.questions import Questions
@@ -38,6 +39,7 @@ def register(session: Session) -> None:
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")
     manager.register(InvariantCheck(), "k8sha-invariants")
+    manager.register(ChaosMarker(session), "k8sha-chaos-marker")
     _connect_clusters_to_tests(session)
     if session.options.whatif or session.config.option.k8sha_rehearse_patches:
         from pytest_k8sha.plugin.copy_lifecycle import CopyLifecycle

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.resilience_verbs import (
@@ -24,7 +24,8 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_custom, is_workload
-from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
+from pytest_k8sha.plugin import chaos_marker
+from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of, uses_chaos
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.write_verbs import Writes, WritesSpec
     from pytest_k8sha.faults.calls.proxy import Proxy
     from pytest_k8sha.faults.service_tests.traffic import Traffic
+    from pytest_k8sha.plugin.chaos_fixture import Chaos
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -117,14 +119,16 @@ class ClusterInTest:
         from pytest_k8sha.faults.service_tests.traffic import Traffic
         from pytest_k8sha.plugin.fixture_helpers import prober
 
-        traffic = Traffic(self.cluster, spec)
+        objective = chaos_marker.with_marker_objective(self._request.node, spec.objective)
+        traffic = Traffic(self.cluster, replace(spec, objective=objective))
         request = self._request
         with traffic.running(
             prober(self.session, request, enforced=False), judge_of(request.node), self._namespaces
         ) as users:
             self.running_traffic.append(traffic)
             try:
-                yield users
+                with chaos_marker.measured_block(request.node, self.cluster):
+                    yield users
             finally:
                 self.running_traffic.remove(traffic)
 
@@ -160,8 +164,20 @@ class ClusterInTest:
 
         judge = judge_of(self._request.node)
         return MeasuredWrites(
-            stores.opened(), judge, objective=spec.objective, rate=spec.rate, timeout=spec.timeout
+            stores.opened(),
+            judge,
+            objective=spec.objective,
+            rate=spec.rate,
+            timeout=spec.timeout,
+            around_block=chaos_marker.measured_block(self._request.node, self.cluster),
         )
+
+    def chaos(self) -> Chaos:
+        """Implements `Cluster.chaos`."""
+        item = self._request.node
+        if not uses_chaos(item):  # such a test has the cluster to itself already
+            self._permit("chaos", Impact.DISRUPT)
+        return chaos_marker.chaos_on(self.session, item, self.cluster)
 
     def proxy(self, verb: str, namespaces: Iterable[str]) -> Proxy:
         """Returns the test's proxy. It runs until the test ends, because open connections end with it."""

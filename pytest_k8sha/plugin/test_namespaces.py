@@ -54,6 +54,7 @@ class TestNamespaces:
         cluster.test_namespace = partial(self.of, cluster)
         test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
         cluster.running_test = test
+        cluster._chaos_of_test = test.chaos  # noqa: SLF001 - not for tests
         cluster.note_namespace = partial(self._note, test)
         cluster.note_forward = partial(self._note_forward, test)
         cluster.await_applied = test.await_applied

@@ -120,7 +120,7 @@ def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
     assert "the abort condition is met: error_rate" in found["test_is_aborted"]["reason"]
     assert [len(line["faults"]) for line in found["test_is_aborted"]["timelines"]] == [0, 1]
     assert "zero targets" in found["test_hits_no_pod"]["reason"]
-    assert "zero subjects" in found["test_forgets"]["reason"]
+    assert "never ran" in found["test_forgets"]["reason"]
     assert real.left() == []
 
 
@@ -188,7 +188,7 @@ def test_experiments_made_in_a_test_and_engines_of_others(real: Inner) -> None:
     found = {name.split("[")[0]: result for name, result in real.results().items()}
     assert {name: result["verdict"] for name, result in found.items()} == {
         "test_made_here": "passed",
-        "test_nobodys": "not evaluated",
+        "test_nobodys": "inconclusive",
         "test_nothing_to_run": "inconclusive",
     }
     assert "krkn.dev" in found["test_nobodys"]["reason"]

@@ -188,7 +188,13 @@ class Experiment:
         self._folder = folder
         self._within = within
         self._undone_early = False
+        self._plan: Plan | None = None
         self.report = Report(order.name, order.title)
+
+    @property
+    def lasts(self) -> bool:
+        """Whether the running fault stays until it is undone. A killed pod is replaced without that."""
+        return self._plan is not None and self.engine.lasts(self._plan)
 
     def preflight(self) -> Plan:
         """Resolves the targets, checks the risks, and returns the plan. Changes nothing.
@@ -196,7 +202,7 @@ class Experiment:
         Raises `pytest_k8sha.faults.chaos.preflight.Refused` with every reason, or `NotEvaluated` if the impact ceiling
         is below *disrupt*.
         """
-        self._check_ceiling()
+        require_ceiling(self.cluster)
         spec = self.order.spec
         candidates = self.engine.resolve(self.order)
         targets = preflight.choose(candidates.targets, spec.choice, spec.seed)
@@ -218,13 +224,6 @@ class Experiment:
                 risks.append(f"{target} was not created by k8sha")
         return risks
 
-    def _check_ceiling(self) -> None:
-        if self.cluster.ceiling < Impact.DISRUPT:
-            problem = f"cluster {self.cluster.name} has the impact ceiling {self.cluster.ceiling}; faults need disrupt"
-            raise NotEvaluated(
-                problem, remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…"
-            )
-
     def run(self) -> Report:
         """Runs all phases, and holds the fault for the time that the spec gives."""
         with self.running() as experiment:
@@ -241,10 +240,10 @@ class Experiment:
         """
         self.report = Report(self.order.name, self.order.title)
         self._undone_early = False
-        self._check_ceiling()  # before the lock, because creating it changes the cluster
+        require_ceiling(self.cluster)  # before the lock, because creating it changes the cluster
 
         with self._lock():
-            plan = self._run_preflight()
+            plan = self._plan = self._run_preflight()
             self._wait_until_injectable()
 
             # From here on, the fault is undone whatever happens: a failed injection may have changed something too.
@@ -472,6 +471,15 @@ class Experiment:
         if self._on_phase is not None:
             with suppress(OSError):  # a closed terminal must not prevent the recovery
                 self._on_phase(phase)
+
+
+def require_ceiling(cluster: Cluster) -> None:
+    """Raises `NotEvaluated` if the cluster's impact ceiling allows no fault."""
+    if cluster.ceiling < Impact.DISRUPT:
+        raise NotEvaluated(
+            f"cluster {cluster.name} has the impact ceiling {cluster.ceiling}; faults need disrupt",
+            remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…",
+        )
 
 
 def _is_final(observation: Observation) -> bool:

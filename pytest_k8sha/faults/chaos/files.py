@@ -7,14 +7,14 @@ is reported with its line.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.clusters.kube.objects import value_at
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
-from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse_file
+from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse, parse_file
 from pytest_k8sha.core.yaml_io.encoding import text_of
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.faults.chaos.lint import k8sha_experiment
@@ -29,12 +29,25 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
     ``terms`` are fields of a K8shaExperiment spec. They apply to engine manifests, which have no such fields (see
     `pytest_k8sha.faults.chaos.manifests`). Raises `FileProblems` with all errors of all files.
     """
-    problems: list[FileProblem] = []
-    experiments: list[ExperimentSpec] = []
     # One linter for all files, so that it notices an object that two of them define.
     linter = Linter(accept=terms.get("accept", ()))
-    for path in paths:
-        experiments += _load_file(path, linter, problems, terms)
+    return _load([(path, None) for path in paths], linter, terms)
+
+
+def load_for_test(texts: Mapping[Path, str]) -> list[ExperimentSpec]:
+    """Like `load`, for files whose placeholders are filled in. A test may still move the experiments to its own
+    namespace, so a system namespace is left to the preflight check."""
+    return _load(texts.items(), Linter(accept=["system"]), {})
+
+
+def _load(
+    sources: Iterable[tuple[Path, str | None]], linter: Linter, terms: dict[str, Any]
+) -> list[ExperimentSpec]:
+    """Each source is a path, with its text if that has been read already."""
+    problems: list[FileProblem] = []
+    experiments: list[ExperimentSpec] = []
+    for path, text in sources:
+        experiments += _load_file(path, text, linter, problems, terms)
 
     counts = Counter(experiment.name for experiment in experiments)
     for name, count in sorted(counts.items()):
@@ -49,18 +62,18 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
 
 
 def _load_file(
-    path: Path, linter: Linter, problems: list[FileProblem], terms: dict[str, Any]
+    path: Path, text: str | None, linter: Linter, problems: list[FileProblem], terms: dict[str, Any]
 ) -> list[ExperimentSpec]:
     """Returns the valid experiments of one file, and adds its errors to ``problems``."""
     earlier_problems = len(problems)
-    parsed = parse_file(path, problems)
+    parsed = parse_file(path, problems) if text is None else parse(text, str(path), problems)
     is_valid_yaml = len(problems) == earlier_problems
     documents = [(document, lines) for document, lines in parsed if document is not None]
 
     if is_valid_yaml and not documents:
         problems.append(FileProblem(str(path), 0, "", "is empty"))
     if is_valid_yaml and any(_has_manifest(document) for document, _ in documents):
-        problems += _lint_errors(path, linter)
+        problems += _lint_errors(path, text or text_of(path), linter)
 
     experiments = []
     for document, lines in documents:
@@ -75,8 +88,8 @@ def _has_manifest(document: Any) -> bool:
     return bool(format_of(document) or format_of(value_at(document, "spec.manifest.object")))
 
 
-def _lint_errors(path: Path, linter: Linter) -> Iterator[FileProblem]:
-    for finding in linter.text(text_of(path), str(path)):
+def _lint_errors(path: Path, text: str, linter: Linter) -> Iterator[FileProblem]:
+    for finding in linter.text(text, str(path)):
         # `_read_document` reports the errors in the settings of the experiment.
         is_about_settings = finding.rule in {k8sha_experiment.WRONG, k8sha_experiment.TERM}
         if finding.severity == "error" and not is_about_settings:

@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 _RELEASE_TIMEOUT = 60.0
 _RENEW_TIMEOUT = 5.0
 """Timeout of a renewal request, in seconds."""
+_RETRY_INTERVAL = 1.0
+"""Seconds until a failed renewal is repeated. The Lease may have expired while the API server was down."""
 
 NAMESPACE = "kube-system"
 NAME = "k8sha-experiment"
@@ -123,7 +125,10 @@ class ClusterLock:
         """Renews the Lease until it is released or replaced. Errors are retried, because the fault may affect the API
         server."""
         path = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/{NAME}"
-        while not self._released.wait(self._seconds / 3):
+        interval = self._seconds / 3
+        pause = interval
+        while not self._released.wait(pause):
+            pause = interval
             # The server's time at the acquisition, plus what has elapsed here since.
             renewed = _stamp(self._acquired_at + self._since.spent)
             body = {"metadata": {"uid": self._uid}, "spec": {"renewTime": renewed}}
@@ -133,6 +138,7 @@ class ClusterLock:
                 # 422: the Lease was replaced (UIDs are immutable)
                 if isinstance(error, ApiError) and error.status in {404, 409, 422}:
                     return
+                pause = min(interval, _RETRY_INTERVAL)
 
     def _lease(self, now: float) -> dict[str, Any]:
         stamp = _stamp(now)

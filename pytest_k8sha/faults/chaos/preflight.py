@@ -47,6 +47,10 @@ class Refused(UsageError):
         super().__init__(problem, remedy=remedy or None)
 
 
+class NoTargets(Refused):
+    """The selection of the experiment matches nothing."""
+
+
 def plan(
     order: ExperimentSpec,
     candidates: Candidates,
@@ -79,6 +83,8 @@ def plan(
             refused_risks.append(risk)
             reasons += [f"{consequence} ({risk}: {RULES[risk]})" for consequence in consequences]
 
+    if not targets:  # accepting a risk would not help
+        raise NoTargets(order.name, reasons[:1], remedy="select targets that exist")
     if reasons:
         raise Refused(order.name, reasons, remedy=_how_to_accept(order, refused_risks))
     return Plan(order, targets, notes)

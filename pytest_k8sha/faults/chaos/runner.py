@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.engine import Observation
     from pytest_k8sha.faults.chaos.engines.registry import Engines
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
-    from pytest_k8sha.faults.probes.outage import Outage
+    from pytest_k8sha.faults.probes.outage import Fault, Outage
     from pytest_k8sha.rules.judge import Judge
 
 MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
@@ -129,10 +129,14 @@ class Trial:
 
     @contextmanager
     def running(
-        self, order: ExperimentSpec, probe: Probe | None = None, judge: Judge | None = None
+        self,
+        order: ExperimentSpec,
+        probe: Probe | None = None,
+        judge: Judge | None = None,
+        announced: Fault | None = None,
     ) -> Iterator[Experiment]:
         """Runs one experiment for the duration of the block, and marks the phases that it reached on the probe's
-        timeline."""
+        timeline. ``announced`` is the mark that running measurements get, of which the probe may be one."""
         live = Experiment(
             self.cluster,
             order,
@@ -147,7 +151,10 @@ class Trial:
                 yield live
         finally:
             self.reports.append(live.report)
-            if probe is not None:
+            fault = live.report.as_fault()
+            if announced and fault:
+                announced.undone = fault.undone
+            if probe is not None and announced not in probe.faults:
                 mark(probe, live.report)
             if judge is not None:
                 judge.table(

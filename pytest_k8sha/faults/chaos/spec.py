@@ -444,6 +444,11 @@ class ExperimentSpec(_Model):
         return self.metadata.name
 
     @property
+    def longest_hold(self) -> float:
+        """The seconds for which an engine must keep the fault, before it may end it by itself."""
+        return self.spec.hold
+
+    @property
     def title(self) -> str:
         """The action and its kind of target, such as ``stop node``.
 
@@ -467,6 +472,14 @@ class ExperimentSpec(_Model):
         return f"{self.spec.action} {subjects[self.spec.block]}{delay}"
 
 
+class OpenEndedSpec(ExperimentSpec):
+    """An experiment that a test ends, up to ten minutes after its hold time."""
+
+    @property
+    def longest_hold(self) -> float:
+        return self.spec.hold + 600
+
+
 @dataclass(frozen=True)
 class ManifestFormat:
     """The manifests of a chaos engine.
@@ -482,6 +495,9 @@ class ManifestFormat:
     """Raises `UsageError` if the manifest in the spec cannot be run. Must not contact a cluster."""
     duration: Callable[[dict[str, Any]], int | None] | None = None
     """Returns the duration of a manifest's faults in nanoseconds. By default ``spec.duration`` is read."""
+    map_namespaces: Callable[[dict[str, Any], Callable[[str], str]], dict[str, Any]] | None = None
+    """Returns a deep copy of a manifest, with a function applied to each namespace in which it selects pods; to ``""``
+    if it names none. Without it, a test runs the manifest in the namespaces that it names."""
 
 
 CHAOS_MANIFESTS: ExtensionPoint[ManifestFormat] = ExtensionPoint(

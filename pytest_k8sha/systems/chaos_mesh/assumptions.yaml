@@ -35,6 +35,14 @@ assumed:
     text: support IPv6
     at: controllers/podnetworkchaos/netutils/cidr.go
     says: the addresses that a partition can block
+  kind_socket:
+    is: /run/containerd/containerd.sock
+    at: helm/chaos-mesh/values.yaml
+    says: the value of `chaosDaemon.socketPath` on kind, with the runtime containerd
+  pause_image:
+    is: POD_FAILURE_PAUSE_IMAGE
+    at: helm/chaos-mesh/templates/controller-manager-deployment.yaml
+    says: the variable of the controller that names the image for pod-failure
 not_judged:
 - PhysicalMachineChaos, AWSChaos, AzureChaos and GCPChaos
 - network delay, loss, duplication and corruption, KernelChaos, BlockChaos and JVMChaos were not injected in any test

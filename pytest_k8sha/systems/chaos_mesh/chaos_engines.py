@@ -9,6 +9,7 @@ from pytest_k8sha.systems.chaos_mesh.duration import fault_duration
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP
 from pytest_k8sha.systems.chaos_mesh.install import is_installed
 from pytest_k8sha.systems.chaos_mesh.manifest import MeshObject
+from pytest_k8sha.systems.chaos_mesh.namespaces import map_namespaces
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ChaosEngine, Cluster, Object
@@ -50,6 +51,7 @@ CHAOS_ENGINES = [
             API_VERSION,
             validate=lambda spec: MeshObject.of(spec).bounded(),
             duration=fault_duration,
+            map_namespaces=map_namespaces,
         ),
         partition_backend=PartitionBackend("Chaos Mesh", _partitioner),
         container_killer=ContainerKiller("Chaos Mesh", is_installed, _kill),

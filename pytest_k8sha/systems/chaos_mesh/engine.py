@@ -19,6 +19,7 @@ from pytest_k8sha.extension import (
     annotations_of,
     eventually,
     is_being_deleted,
+    labels_of,
     nonce,
 )
 from pytest_k8sha.faults.chaos import preflight
@@ -120,7 +121,9 @@ class ChaosMesh:
 
         self._peers = {}
         for number, selection in peer_selections.items():
-            self._peers[number] = selection.taken(selection.fitting(possible_peers, nodes), seed)
+            _, selected = self._selected[number]
+            matching = selection.fitting(possible_peers, nodes)
+            self._peers[number] = selection.taken_as_peers(matching, selected, seed)
 
         self._recovered = False
         self._pods = {name_of(pod): pod for pod in pods}
@@ -169,7 +172,8 @@ class ChaosMesh:
 
         return Candidates(
             targets=tuple(preflight.pod_target(pod) for pod in targets.values()),
-            population=len(self._targets_and_siblings(pods)),
+            population=len(self._targets_and_siblings(pods) if targets else pods),
+            instead="" if targets else _existing_labels(pods),
             counted=f"pods of {', '.join(sorted(owners or namespaces))}",
             beside=self._modified_peers(),
             notes=notes,
@@ -252,7 +256,7 @@ class ChaosMesh:
         for number, peers in self._peers.items():
             if not peers:
                 part, _ = self._selected[number]
-                yield f"the `target` of {part.title} matches no pod"
+                yield f"the `target` of {part.title} matches no pod on the other side"
 
     def steady(self, order: ExperimentSpec) -> Observation:
         """Whether the targeted workloads have as many ready pods as before, and no unready ones. After the recovery,
@@ -549,6 +553,12 @@ def _peer_selections_of(mesh: MeshObject) -> dict[int, Selection]:
 
 def _namespaces_of(selections: Iterable[Selection]) -> set[str]:
     return {namespace for selection in selections for namespace in selection.namespaces}
+
+
+def _existing_labels(pods: list[Object]) -> str:
+    """Lists what a selector could match, for an experiment without targets."""
+    labels = {f"{key}={value}" for pod in pods for key, value in labels_of(pod).items()}
+    return f"their labels are {preflight.join_names(labels)}" if labels else ""
 
 
 def _reject_unknown_fields(mesh: MeshObject, selections: list[Selection]) -> None:

@@ -6,11 +6,18 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import Inconclusive, NotEvaluated, annotations_of, is_ready, value_at
+from pytest_k8sha.extension import (
+    Inconclusive,
+    NotEvaluated,
+    annotations_of,
+    is_ready,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.systems.chaos_mesh.embedded_experiments import API_VERSION, GROUP, plural
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import Cluster, Object
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"
 COMPONENT = "app.kubernetes.io/component"
@@ -75,16 +82,14 @@ def find(cluster: Cluster) -> Installation:
     """Reads the installation. Raises `NotEvaluated` if Chaos Mesh is not installed, `ApiError` or `TransportError`."""
     if not is_installed(cluster):
         raise NotEvaluated(
-            f"cluster {cluster.name} has no Chaos Mesh: it does not serve {API_VERSION} PodChaos"
+            f"cluster {cluster.name} has no Chaos Mesh", remedy=_how_to_install(cluster)
         )
 
-    deployments = cluster.resource("apps/v1", "Deployment").list(
-        labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
-    )
-    if not deployments:
-        raise NotEvaluated(f"cluster {cluster.name} has the Chaos Mesh CRDs but no controller")
+    controller = find_controller(cluster)
+    if controller is None:
+        problem = f"cluster {cluster.name} has the Chaos Mesh CRDs but no controller"
+        raise NotEvaluated(problem, remedy=_how_to_install(cluster))
 
-    controller = deployments[0]
     namespace = controller["metadata"]["namespace"]
     daemons = cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={DAEMON}")
     nodes = [pod["spec"].get("nodeName", "") for pod in daemons if is_ready(pod)]
@@ -93,11 +98,32 @@ def find(cluster: Cluster) -> Installation:
         wanted=int(controller.get("spec", {}).get("replicas", 1)),
         ready=int(controller.get("status", {}).get("readyReplicas") or 0),
         daemons=frozenset(nodes),
-        settings=_environment_of(controller),
+        settings=environment_of(controller),
     )
 
 
-def _environment_of(deployment: Mapping[str, Any]) -> dict[str, str]:
+def _how_to_install(cluster: Cluster) -> str:
+    return (
+        f"add the key chaos_mesh to a kind cluster, as in {cluster.name}=kind,chaos_mesh=true; "
+        "on other clusters, install its Helm chart"
+    )
+
+
+def find_controller(cluster: Cluster) -> Object | None:
+    """Returns the Deployment of the controller manager, in any namespace."""
+    deployments = cluster.resource("apps/v1", "Deployment").list(
+        labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
+    )
+    return deployments[0] if deployments else None
+
+
+def is_controller(obj: Object) -> bool:
+    """Whether `find_controller` would find this object."""
+    labels = {f"{key}={value}" for key, value in labels_of(obj).items()}
+    return obj["kind"] == "Deployment" and {LABELS, f"{COMPONENT}={CONTROLLER}"} <= labels
+
+
+def environment_of(deployment: Mapping[str, Any]) -> dict[str, str]:
     """Returns the variables of all containers of a Deployment."""
     variables = {}
     for container in value_at(deployment, "spec.template.spec.containers") or []:

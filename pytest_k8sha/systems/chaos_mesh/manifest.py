@@ -157,7 +157,7 @@ class MeshObject:
                 )
 
         changed = copy.deepcopy(self.object)
-        min_seconds = max(1, round(spec.hold + spec.prove_within + MARGIN))
+        min_seconds = max(1, round(self.order.longest_hold + spec.prove_within + MARGIN))
         min_duration = f"{min_seconds}s"
         for part in parts(changed):
             duration = units.duration(str(part.spec.get("duration"))) or 0

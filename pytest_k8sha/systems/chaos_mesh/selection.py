@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.extension import annotations_of, labels_of, selects, value_at
@@ -76,6 +76,18 @@ class Selection:
         rng = random.Random(seed)  # noqa: S311 - repeatable, not secret
         chosen = rng.sample(ordered, self._count(len(ordered), rng))
         return sorted(chosen, key=ordered.index)
+
+    def taken_as_peers(
+        self, fitting: Sequence[Object], selected: Sequence[Object], seed: int
+    ) -> list[Object]:
+        """Like `taken`, for the ``target`` of a network fault on the pods ``selected``. A pod cannot be cut off from
+        itself, so other pods come first, and a single selected pod is never its own peer."""
+        others = [pod for pod in fitting if pod not in selected]
+        on_both_sides = [pod for pod in fitting if pod in selected] if len(selected) > 1 else []
+
+        count = len(self.taken(fitting, seed))
+        peers = replace(self, mode="fixed", value=str(count)).taken(others, seed)
+        return peers + on_both_sides[: count - len(peers)]
 
     def _count(self, total: int, rng: random.Random) -> int:
         """Returns how many of ``total`` matching pods the mode picks; 0 for an unknown mode."""

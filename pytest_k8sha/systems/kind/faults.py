@@ -86,7 +86,13 @@ class KindFaults:
 
     def freeze_nodes(self) -> None:
         """Pauses every node container until `heal`. Unlike stopped ones, they keep their addresses."""
-        self._engine.run("pause", *(node.name for node in self._nodes() if node.running))
+        running = [node for node in self._nodes() if node.running]
+        control_plane = [node.name for node in running if node.role == CONTROL_PLANE]
+        others = [node.name for node in running if node.role != CONTROL_PLANE]
+
+        # A test writes through the API server. If that froze first, a primary could still send its backlog.
+        for names in filter(None, (others, control_plane)):
+            self._engine.run("pause", *names)
 
     def stop_kubelet(self, node: str) -> None:
         self._inside.stop_kubelet(self._node(node, self._nodes()).name)

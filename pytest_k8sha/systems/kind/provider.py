@@ -50,8 +50,10 @@ from pytest_k8sha.systems.kind.preflight import preflight, require_prerequisites
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
+    from pytest_k8sha.clusters.chart_spec import ChartSpec
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.extension import Object
+    from pytest_k8sha.clusters.providers.base import Progress
+    from pytest_k8sha.extension import Cluster, Object
 
 MARK_FILE = "kind.json"
 """Written, and synced to the disk, before a cluster is made: what `delete` may remove."""
@@ -215,6 +217,13 @@ class KindProvider(Provider):
     def node_files(self, state: ClusterState) -> NodeFiles:
         """The files of volumes and containers, as the nodes see them."""
         return NodeFiles(self.images(state), _cluster(state))
+
+    def install_chaos_mesh(self, cluster: Cluster, chart: ChartSpec, progress: Progress) -> None:
+        """Installs Chaos Mesh with the settings for kind's container runtime, unless it is up to date."""
+        from pytest_k8sha.systems.chaos_mesh.chart import ensure_installed
+
+        daemon = {"runtime": "containerd", "socketPath": "/run/containerd/containerd.sock"}
+        ensure_installed(cluster, chart, {"chaosDaemon": daemon}, progress)
 
     def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
         """Uses a cluster that already exists, and copies its kubeconfig into the folder."""

@@ -22,6 +22,9 @@ from pytest_k8sha.rules.lint.engine.result import LintResult, apart_by_comments,
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.shapes import Bundle
 
+ANY_NAMESPACE = "my-namespace"
+"""Stands for ``${namespace}``, which a test fills in. It has the same length, so findings keep their columns."""
+
 
 @dataclass(slots=True)
 class Result(LintResult):
@@ -66,7 +69,7 @@ class Linter:
             self.result.findings.append(finding)
             self.result.files += 1
         else:
-            self.text(text, str(path))
+            self.text(text.replace("${namespace}", ANY_NAMESPACE), str(path))
 
     def text(self, text: str, path: str) -> list[LintFinding]:
         """Lints a text and returns its findings, which are also added to the result."""

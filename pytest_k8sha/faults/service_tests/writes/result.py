@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
@@ -29,7 +29,8 @@ SLOWEST = 5.0
 
 
 class MeasuredWrites:
-    """See `pytest_k8sha.clusters.write_verbs.Writes`. ``judge`` gets the timeline."""
+    """See `pytest_k8sha.clusters.write_verbs.Writes`. ``judge`` gets the timeline, and ``around_block`` is entered
+    while the writes run."""
 
     def __init__(
         self,
@@ -39,6 +40,7 @@ class MeasuredWrites:
         objective: str | None,
         rate: float,
         timeout: float,
+        around_block: AbstractContextManager[None] | None = None,
     ) -> None:
         if not isinstance(rate, int | float) or not SLOWEST <= rate <= FASTEST:
             raise UsageError("the rate must be 5 to 1,000 writes per second", value=rate)
@@ -46,6 +48,7 @@ class MeasuredWrites:
             raise UsageError("the timeout must be more than 0 and at most 86,400 s", value=timeout)
 
         self._objective = parse_objective(objective)
+        self._around_block = around_block or nullcontext()
         self._writes: ContinuousWrites | None = None
         self._block = must_enter("cluster.writes", self._running(setup, judge, rate, timeout))
 
@@ -60,7 +63,7 @@ class MeasuredWrites:
         ):
             self._writes = ContinuousWrites(stores, ledger, self._objective, rate, timeout)
             try:
-                with self._writes.running():
+                with self._writes.running(), self._around_block:
                     yield
             finally:
                 judge.timelines.append(self._writes.timeline.data)

@@ -60,7 +60,8 @@ ALONE = Rule(
     "CHL-406",
     "warning",
     "A partition from all peers",
-    "Without target and externalTargets a partition drops all traffic of the pods, probes and DNS included.",
+    "Without target and externalTargets a partition drops all traffic of the pods, probes and DNS included. "
+    "Even in one direction it breaks TCP connections in both, because the replies are dropped.",
     "write target, or allow this rule in a comment if you intend to block all traffic",
 )
 BAD_RATE = Rule(
@@ -121,9 +122,22 @@ NO_GAP = Rule(
     "netem uses correlation of a delay only together with a jitter.",
     "write a jitter, or remove correlation",
 )
+SAME_POD = Rule(
+    "CHL-415",
+    "warning",
+    "Both sides can be the same pod",
+    "Chaos Mesh picks the pods of each side independently. If it picks one pod for both, the fault is reported as "
+    "injected and affects no traffic. k8sha picks the target among the other pods; kubectl apply does not.",
+    "write mode: all in target, or select different pods on each side",
+)
 
 BLOCKS = ("delay", "loss", "duplicate", "corrupt", "rate", "bandwidth")
 NETEM = ("delay", "loss", "duplicate", "corrupt", "rate")
+
+_DROPPED = {
+    "to": "all outgoing packets are dropped; incoming TCP connections fail too, because their replies are dropped",
+    "from": "all incoming packets are dropped; outgoing TCP connections fail too, because their replies are dropped",
+}
 
 _IPV4 = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 # Matches 10.0.0.1, 10.0.0.0/8 and 10.0.0.1:443.
@@ -184,9 +198,8 @@ def _check_targets(subject: Subject) -> None:
             report.add(EXTERNAL, external, f"direction is {direction.value}", key=True)
 
     if not other_than_partition and target is None and not spec.members_at("externalTargets"):
-        report.add(
-            ALONE, spec.get("action"), "without target and externalTargets all traffic is dropped"
-        )
+        dropped = _DROPPED.get(spec.text("direction") or "to", "all traffic is dropped")
+        report.add(ALONE, spec.get("action"), f"without target and externalTargets {dropped}")
     if spec.get("targetDevice") is not None and target is None:
         report.add(DEVICE, spec.get("targetDevice"), "there is no target", key=True)
 
@@ -198,7 +211,11 @@ def _check_targets(subject: Subject) -> None:
         and selector.value
         and selector.plain() == target_selector.plain()
     ):
-        report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
+        if target is not None and _may_pick_one(spec) and _may_pick_one(target):
+            message = "it is the same as spec.selector, so both sides can be one pod"
+            report.add(SAME_POD, target_selector, message, key=True)
+        else:
+            report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
 
     for node in spec.members_at("externalTargets"):
         text = node.value
@@ -210,6 +227,17 @@ def _check_targets(subject: Subject) -> None:
         if not pattern.match(text):
             hint = "; it has a scheme or a path" if "/" in text and not is_numeric else ""
             report.add(ADDRESS, node, f"{short(text)!r} is not an address, CIDR or host name{hint}")
+
+
+def _may_pick_one(side: Node) -> bool:
+    """Whether the mode can pick a single pod out of several."""
+    mode = side.text("mode")
+    value = units.number(side.text("value") or "") or 0
+    if mode == "fixed":
+        return value == 1
+    if mode == "fixed-percent":
+        return value <= 50  # it rounds up
+    return mode in {"one", "random-max-percent"}
 
 
 def _check_blocks(report: Report, spec: Node) -> None:

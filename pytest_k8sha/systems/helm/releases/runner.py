@@ -6,6 +6,7 @@ import os
 import signal
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
@@ -35,6 +36,12 @@ _OWN_TIME = 120.0
 """Seconds that Helm may need between two writes, besides the time for which it waits."""
 _REDIRECTING = ("HELM_KUBE", "HELM_DRIVER", "HELM_NAMESPACE", "HELM_DEBUG")
 """The prefixes of variables that would select another cluster or storage, or print the values."""
+
+
+def helm_environment(kubeconfig: Path, cache: Path) -> dict[str, str]:
+    """Returns the variables with which Helm reaches the cluster of a kubeconfig, and no other."""
+    env = {name: text for name, text in os.environ.items() if not name.startswith(_REDIRECTING)}
+    return env | {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(cache)}
 
 
 @dataclass
@@ -162,9 +169,7 @@ class ReleaseRunner:
     @property
     def environment(self) -> dict[str, str]:
         """The variables with which Helm reaches this cluster, and no other."""
-        kubeconfig = self._folder / "kubeconfig"
-        env = {name: text for name, text in os.environ.items() if not name.startswith(_REDIRECTING)}
-        return env | {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(self._folder / "cache")}
+        return helm_environment(self._folder / "kubeconfig", self._folder / "cache")
 
     def _await_exit(self, program: processes.Program, verb: str) -> int:
         """Returns Helm's exit code. Ends it early if a hook cannot succeed."""
