@@ -138,7 +138,13 @@ class ClusterBackups:
 
         deadline = clock.Deadline(timeout)
         cleanup = self._cleanup(f"the restore of namespace {namespace}")
-        self._warn(restore(saved, cluster, namespace, cleanup, deadline))
+        try:
+            not_covered = restore(saved, cluster, namespace, cleanup, deadline)
+        except K8shaError as error:
+            # The frames of a wait would push the cause far down.
+            raise error.with_traceback(None) from None
+
+        self._warn(not_covered)
         row["result"] = f"ready after {deadline.spent:.1f} s"
         return namespace
 

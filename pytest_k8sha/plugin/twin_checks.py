@@ -134,6 +134,7 @@ class TwinChecks:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:
         """Revises the findings of a check on a copy, also if the check raised."""
+        __tracebackhide__ = True
         try:
             yield
         finally:

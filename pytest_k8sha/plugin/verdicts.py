@@ -116,6 +116,7 @@ class Verdicts:
 
     @pytest.hookimpl(wrapper=True, specname="pytest_runtest_call")
     def pytest_skip_in_call(self, item: pytest.Item) -> Generator[None, None, None]:
+        __tracebackhide__ = True
         with _skipping(item):
             yield
 

@@ -6,7 +6,6 @@ import copy
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import helper_pods
@@ -140,21 +139,20 @@ def _placement(pod: Object) -> Object:
 def _await_mounts(
     cluster: Cluster, nodes: NodeAccess, pods: Sequence[Object], deadline: Deadline
 ) -> dict[str, ClaimMount]:
+    def has_its_volumes(pod: Object) -> bool:
+        if not pod["spec"].get("nodeName"):
+            return False
+
+        # A directory of the node can be used before the pod has started.
+        volumes = (_volume_of(cluster, pod, claim) for claim in claim_names(pod["spec"]))
+        return is_ready(pod) or all(map(_node_directory, volumes))
+
     mounts = {}
     for created in pods:
-        pod = cluster.wait(created, partial(_has_volumes, cluster), timeout=deadline.left)
+        pod = cluster.wait(created, has_its_volumes, timeout=deadline.left)
         for claim in claim_names(pod["spec"]):
             mounts[claim] = _mount_of(cluster, nodes, pod, claim)
     return mounts
-
-
-def _has_volumes(cluster: Cluster, pod: Object) -> bool:
-    if not pod["spec"].get("nodeName"):
-        return False
-
-    # A directory of the node can be used before the pod has started.
-    volumes = (_volume_of(cluster, pod, claim) for claim in claim_names(pod["spec"]))
-    return is_ready(pod) or all(map(_node_directory, volumes))
 
 
 def _mount_of(cluster: Cluster, nodes: NodeAccess, pod: Object, claim: str) -> ClaimMount:
