@@ -16,7 +16,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.fault_events import FaultEvent, FaultObserver, observing
-from pytest_k8sha.faults.probes.outage import Fault, span
+from pytest_k8sha.faults.probes.outage import Fault
 from pytest_k8sha.faults.service_tests.writes import verdict
 from pytest_k8sha.faults.service_tests.writes.calls import WRITE_TIMEOUT, StoreCalls
 from pytest_k8sha.faults.service_tests.writes.read_back import Comparison, ReadBack
@@ -183,11 +183,10 @@ class ContinuousWrites(FaultObserver):
 
     def _note_pause(self, fault: Fault) -> None:
         """Notes a pause of the writes just before a fault, in which a lagging replica may have caught up."""
-        earlier = [time for time in self._stream.acknowledgements() if time <= span(fault).hi]
-        pause = fault.start - max(earlier)
+        pause = verdict.pause_before(fault, self._stream.acknowledgements())
         if pause > max(verdict.LONGEST_GAP, self._objective.limit):
             self._pause = Inconclusive(
-                f"{self.primary.name} acknowledged no write in the last {pause:.1f} s before the fault, "
+                f"{self.primary.name} acknowledged no write for {pause:.1f} s just before the fault, "
                 f"so a replication lag would not show; {self._stream.last_failure}",
                 remedy="make the writes faster, or run fewer other processes during the test",
             )

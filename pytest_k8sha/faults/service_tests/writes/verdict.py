@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
@@ -20,6 +21,9 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 LONGEST_GAP = 0.5
 """The seconds before a fault within which a write must be acknowledged. Replication catches up during a pause."""
+
+_RECENT = 2.0
+"""The seconds of writes that show how regular they were before a fault."""
 
 _RPO = re.compile(r"\s*(?i:rpo)\s*(?P<relation><=|<)\s*(?P<duration>.+?)\s*")
 
@@ -56,6 +60,18 @@ def parse_objective(text: str | None) -> Clause:
 
     relation = match["relation"]
     return Clause("rpo", relation, limit, f"rpo {relation} {match['duration']}")
+
+
+def pause_before(fault: Fault, acknowledgements: Sequence[float]) -> float:
+    """Returns for how many seconds no write may have been acknowledged when the fault took effect."""
+    injection = span(fault)
+    times = sorted(time for time in acknowledgements if time <= injection.hi)
+    last = times[-1]
+
+    # A silence that begins during the injection is the fault's effect, unless the writes had such pauses anyway.
+    gaps = [later - earlier for earlier, later in pairwise(times) if later > last - _RECENT]
+    possible = min(injection.hi - last, max(gaps, default=0.0))
+    return max(injection.lo - last, possible)
 
 
 def rpo_of(comparison: Comparison, faults: Sequence[Fault]) -> Interval:

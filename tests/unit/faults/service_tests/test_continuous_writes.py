@@ -16,7 +16,8 @@ from pytest_k8sha.clusters.kube.execute import Executed
 from pytest_k8sha.core import blocks, clock
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
 from pytest_k8sha.faults.probes.fault_events import announced
-from pytest_k8sha.faults.service_tests.writes import continuous
+from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.service_tests.writes import continuous, verdict
 from pytest_k8sha.faults.service_tests.writes.calls import StoreCalls
 from pytest_k8sha.faults.service_tests.writes.functions import (
     Entries,
@@ -227,6 +228,18 @@ def test_a_pause_before_the_fault_is_inconclusive(pair: Pair) -> None:
 
     with pytest.raises(Inconclusive), writes, announced("east", "late") as event:
         event.injected(clock.now() + 5, clock.now() + 5)
+
+
+@pytest.mark.parametrize(
+    ("acknowledged", "pause"),
+    [([10.8, 10.9, 11.0], 0.1), ([10.0, 10.9, 11.0], 0.9), ([12.0, 12.9], 0.1), ([7.9, 8.0], 2.0)],
+)
+def test_irregular_writes_count_as_a_pause_during_a_slow_injection(
+    acknowledged: list[float], pause: float
+) -> None:
+    fault = Fault("slow", start=10.0, end=13.0)
+
+    assert verdict.pause_before(fault, acknowledged) == pytest.approx(pause)
 
 
 def test_a_lost_cluster_needs_a_standby(pair: Pair) -> None:
