@@ -107,7 +107,8 @@ def add_diagnostics(
     if not diagnosis:
         return
 
-    result["diagnostics"] = diagnosis.data
+    # Those of the other clusters that the test has used come last.
+    result["diagnostics"] = {**diagnosis.data, **result.get("diagnostics", {})}
     shown = ""
     if case.judged:
         if diagnosis.notable:
