@@ -45,8 +45,13 @@ class ServiceAddress(ServiceRoute):
             self.text = f"[{host}]:{port}" if is_ipv6 else f"{host}:{port}"
             yield
 
-        if self.problem:
+        # A test that deletes the namespace ends the address on purpose.
+        if self.problem and self._service_exists():
             raise Inconclusive(self.problem)
+
+    def _service_exists(self) -> bool:
+        current = self.cluster.resource("v1", "Service").find(self.name, self.namespace)
+        return bool(current and current["metadata"]["uid"] == self.service["metadata"]["uid"])
 
     def await_routing(self) -> None:
         """Waits briefly, and only once, while the node refuses connections."""
