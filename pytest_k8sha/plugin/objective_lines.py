@@ -23,10 +23,10 @@ def objective_lines(result: Mapping[str, Any]) -> Iterator[tuple[Verdict, str]]:
         name = f"{result['check']} {result['cluster']}".strip()
 
     lines = [Timeline.read(data) for data in result["timelines"]]
-    figures = [clause.figure for line in lines for clause in line.objective]
+    objectives = [clause.text for line in lines for clause in line.objective]
     for line in lines:
         for clause in line.objective:
-            text = f"{name}: {clause.text} {clause.verdict} ({line.outcome_of(clause)})"
-            if figures.count(clause.figure) > 1:
+            text = f"{name}, {line.describe(clause)}"
+            if objectives.count(clause.text) > 1:
                 text += f" for {line.subject}"
             yield clause.verdict, one_line(text)

@@ -162,6 +162,10 @@ class Timeline:
         """Whether it shows continuous writes, also if they could not be read back."""
         return self.writes is not None or self.acknowledged_spans is not None
 
+    def describe(self, clause: Clause) -> str:
+        """Returns a text such as ``recovery <= 10s: passed ([1.9, 2.1] s)``."""
+        return f"{clause.text[:80]}: {clause.verdict} ({self.outcome_of(clause)})"
+
     def outcome_of(self, clause: Clause) -> str:
         """Returns what was measured for one of its clauses."""
         if not self.is_of_writes:

@@ -23,6 +23,7 @@ LATENCY = 64.0
 """The height of the latency row."""
 _CHARACTER_WIDTH = 7.0
 """The estimated width of one character of a label."""
+_BOLD_WIDTH = 7.6
 _CLAUSES = 12
 _SPANS = 200
 """The most boxes of one kind in a row."""
@@ -237,7 +238,7 @@ class _Drawing:
         """Draws a row for each clause, with its measurement and its verdict. A time limit also gets a bar."""
         for clause in line.objective[:_CLAUSES]:
             self._row_label("objective", self._y + 10)
-            text = _judgement(line, clause)
+            text = line.describe(clause)
             x = LEFT
 
             span = _limit_span(line, clause)
@@ -251,7 +252,7 @@ class _Drawing:
                     text += "; the limit is beyond the end of this chart"
 
             label = Label(x, self._y + 10, text, kind=f"tl-{clause.verdict.name.lower()}")
-            if span and x + _CHARACTER_WIDTH * len(text) > WIDTH:
+            if span and x + _BOLD_WIDTH * len(text) > WIDTH:
                 self._y += 14
                 label = Label(WIDTH - RIGHT, self._y + 10, text, "end", label.kind)
 
@@ -374,14 +375,10 @@ def _caption(line: Timeline) -> str:
     return subject
 
 
-def _judgement(line: Timeline, clause: Clause) -> str:
-    return f"{clause.text[:80]} {clause.verdict}: {line.outcome_of(clause)}"
-
-
 def _description(line: Timeline) -> str:
     """Describes a timeline for screen readers."""
     parts = [f"{line.seconds:.1f} seconds of {line.target or line.subject or 'a probe'}"]
-    parts += [_judgement(line, clause) for clause in line.objective]
+    parts += [line.describe(clause) for clause in line.objective]
     parts += [f"fault {f.name} at {f.start:.2f} s" for f in line.faults[:5]]
     parts += [f"down from {_moment(w.start)} to {_moment(w.end)} s" for w in line.by_begin[:5]]
     parts += [f"{span.name} answered from {span.start:.2f} s" for span in line.answered[:3]]

@@ -66,8 +66,8 @@ def test_the_terminal_has_a_line_for_each_objective(inner: Inner) -> None:
 
     inner.run().stdout.fnmatch_lines(
         [
-            "test_failover*recovery <= 4s passed*1.9*2.1*",
-            "test_failover*no lost write failed*10 of 40*",
+            "test_failover*recovery <= 4s*passed*1.9*2.1*",
+            "test_failover*no lost write*failed*10 of 40*",
         ]
     )
 
