@@ -69,3 +69,11 @@ def test_a_call_to_the_lost_cluster_fails_and_the_cluster_returns(east):
         east.wait(DEPLOYMENT)
 
     assert east.request(SERVICE, "GET /").status == 200
+
+
+def test_the_neighbour_runs_during_the_block(east):
+    with east.cpu_flooded(DEPLOYMENT, limit="250m"):
+        pods = east.resource("v1", "Pod").list()
+
+    load = [pod for pod in pods if pod["metadata"]["namespace"].startswith("k8sha-neighbour")]
+    assert {pod["status"]["phase"] for pod in load} == {"Running"}

@@ -1,0 +1,45 @@
+"""The fault blocks that work on simulated nodes."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tests.plugin.conftest import Inner
+
+MANIFESTS = Path(__file__).parents[2] / "examples" / "shop" / "k8s"
+
+TESTS = """
+from pytest_k8sha.clusters.kube.objects import is_ready
+from pytest_k8sha.core.errors import UsageError
+
+@pytest.fixture(autouse=True)
+def shop(cluster):
+    cluster.apply("k8s/")
+
+def test_a_drained_node_is_uncordoned_after_an_error(cluster):
+    with pytest.raises(ZeroDivisionError), cluster.node_drained("deployment/shop") as node:
+        assert cluster.get(f"node/{node}")["spec"]["unschedulable"]
+        1 / 0
+    assert not cluster.get(f"node/{node}")["spec"].get("unschedulable")
+
+def test_a_second_fault_is_refused(cluster):
+    with cluster.pod_lost("deployment/shop"), pytest.raises(UsageError):
+        cluster.kill("deployment/shop")
+
+@pytest.mark.parametrize("fault", ["node_lost", "zone_lost"])
+def test_nodes_are_down_only_during_the_block(cluster, fault):
+    nodes = cluster.resource("v1", "Node")
+    with getattr(cluster, fault)("deployment/shop"):
+        assert not all(map(is_ready, nodes.list()))
+    assert all(map(is_ready, nodes.list()))
+"""
+
+
+def test_each_fault_lasts_for_its_block(real: Inner) -> None:
+    shutil.copytree(MANIFESTS, real.pytester.path / "k8s")
+    real.write(TESTS)
+
+    real.run().assert_outcomes(passed=4)
