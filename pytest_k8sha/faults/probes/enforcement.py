@@ -111,4 +111,6 @@ def _describe_clause(judgement: Judgement) -> str:
     measured = f"{clause}: {clause.figure} was between {lo:.3g} and {hi:.3g} {clause.unit}"
     if judgement.verdict is Verdict.FAILED:
         return measured
+    if clause.figure == "recovery":
+        return f"{measured}; this range includes the time that it took to inject the fault"
     return f"{measured}; a higher rate and a shorter timeout narrow this range"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +16,7 @@ from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, summary
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.outage import Fault, Judgement, Outage
     from pytest_k8sha.faults.probes.recovery_watch import RecoveryWatch
+    from pytest_k8sha.faults.probes.sample import Sample
     from pytest_k8sha.faults.service_tests.users import MeasuredUsers
     from pytest_k8sha.rules.judge import Judge
 
@@ -47,6 +48,7 @@ class TrafficResult:
 
     def conclude(self, route_problem: str) -> None:
         """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
+        self._narrow_cluster_losses()
         outage = self.watch.probe.outage()
         incomplete = ""
         try:
@@ -64,6 +66,16 @@ class TrafficResult:
             raise Inconclusive(incomplete)
         if not judgements:
             blocks.check_at_end(lambda: self._check_unread(outage))
+
+    def _narrow_cluster_losses(self) -> None:
+        """Starts the loss of a cluster at the last request that it answered. A busy container engine takes seconds to
+        begin the freeze, which are not part of the recovery."""
+        probe = self.watch.probe
+        samples = probe.outage().samples
+        for event in self.watch.events:
+            if event.loses_cluster:
+                start = _last_answer(event.cluster, event.fault, samples)
+                probe.faults[probe.faults.index(event.fault)] = replace(event.fault, start=start)
 
     def report_interruption(self, error: BaseException) -> None:
         """Reports the requests until an error ended the block, and adds their failures to its message."""
@@ -96,6 +108,17 @@ class TrafficResult:
         if self.standby:
             timeline["answered"] = _answering_clusters(outage)[:WINDOWS_KEPT]
         self.judge.timelines.append(timeline)
+
+
+def _last_answer(cluster: str, fault: Fault, samples: Sequence[Sample]) -> float:
+    """Returns the time during a fault's injection until which the cluster answered every request."""
+    last = fault.start
+    for sample in samples:
+        if fault.start <= sample.sent <= (fault.end or fault.start):
+            if not sample.ok or sample.instance != cluster:
+                break
+            last = sample.sent
+    return last
 
 
 def _answering_clusters(outage: Outage) -> list[dict[str, Any]]:
