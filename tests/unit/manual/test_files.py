@@ -26,7 +26,7 @@ from pytest_k8sha.faults.chaos import files as experiments
 from pytest_k8sha.reports import exceptions
 from pytest_k8sha.rules import mutants
 from pytest_k8sha.rules.lint.relations import schema as relations
-from pytest_k8sha.rules.tenancy import mapping
+from pytest_k8sha.rules.tenancy import mapping, template
 from tests.unit.manual.examples import ROOT, Block, blocks
 
 CLUSTERS = ["east", "west", "hub"]
@@ -136,6 +136,7 @@ LOADERS: dict[str, Callable[[Path], object]] = {
     "annual_drills improvements incidents critical_resources": lambda path: continuity.load([path]),
     "clusters": lambda path: read_fleet((), path, Registry()),
     "tenants": mapping.read,
+    "personas": lambda path: template.read(path, {"tenant": "acme"}),
     "exceptions": exceptions.read,
     "repos": load_hook,
     "Cache.cache.example.com": relations.read,
@@ -184,7 +185,7 @@ def load(text: str, folder: Path) -> None:
     loaders = [loader for names, loader in LOADERS.items() if keys & set(names.split())]
     assert loaders, f"add a row to LOADERS for one of the keys {sorted(keys)}"
     path = folder / "example.yaml"
-    path.write_text(text)
+    path.write_text(text.replace("${tenant}", "acme"))
     loaders[0](path)
 
 
