@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from pytest_k8sha.core.settings import bundled
@@ -35,10 +37,21 @@ def _resolve(argument: str) -> str:
 
 def runs_only_suites(config: pytest.Config) -> bool:
     """Returns whether all of pytest's arguments are in the bundled suites."""
-    suites = bundled("suites")
+    paths = _paths(config)
+    return bool(paths) and all(path.is_relative_to(bundled("suites")) for path in paths)
+
+
+def example_fleet_file(config: pytest.Config) -> Path:
+    """Returns the fleet file on which the suites of this run pass."""
+    # Only this suite needs three control-plane members, which slow down the others.
+    availability = bundled("suites", "availability")
+    for path in _paths(config):
+        if path.is_relative_to(availability) or availability.is_relative_to(path):
+            return bundled("fixtures", "fleets", "example-ha.yaml")
+    return bundled("fixtures", "fleets", "example.yaml")
+
+
+def _paths(config: pytest.Config) -> list[Path]:
+    start = config.invocation_params.dir
     arguments = getattr(config, "args", ())  # with --help, there are none
-    for argument in arguments:
-        path = config.invocation_params.dir / argument.partition("::")[0]
-        if not path.resolve().is_relative_to(suites):
-            return False
-    return bool(arguments)
+    return [(start / argument.partition("::")[0]).resolve() for argument in arguments]

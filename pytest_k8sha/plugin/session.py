@@ -16,8 +16,8 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.settings import Settings, bundled
-from pytest_k8sha.plugin.bundled_suites import runs_only_suites
+from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.plugin.bundled_suites import example_fleet_file, runs_only_suites
 from pytest_k8sha.plugin.options import Options, names_clusters
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ class Session:
         # The user may have installed something there to have it checked.
         if self.options.reuse and self._is_default_cluster_kept():
             return None
-        return bundled("fixtures", "fleets", "example.yaml")
+        return example_fleet_file(self.config)
 
     def _is_default_cluster_kept(self) -> bool:
         from pytest_k8sha.clusters.provisioner import ClusterProvisioner

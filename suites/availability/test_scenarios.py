@@ -23,7 +23,8 @@ def test_the_other_replica_answers_while_a_pod_is_lost(cluster, agnhost):
     cluster.apply(FIXTURES / "web.yaml", image=agnhost(cluster))
 
     traffic = cluster.traffic("service/web", objective="downtime <= 5s")
-    with traffic, cluster.pod_lost("deployment/web"):
+    with traffic, cluster.pod_lost("deployment/web") as pod:
+        cluster.wait(f"pod/{pod}", "condition=Ready=False")
         assert cluster.request("service/web", "GET /").text.startswith("web-")
 
 

@@ -121,6 +121,15 @@ def test_the_suites_get_the_example_cluster(inner):
     assert bundled("fixtures", "policies") in applied
 
 
+@pytest.mark.parametrize(
+    ("path", "members"), [("", 3), ("availability/test_etcd.py", 3), ("restore", 1)]
+)
+def test_only_the_availability_suite_gets_three_members(inner, path, members):
+    cluster = cluster_of(inner, bundled("suites", path))
+
+    assert cluster.model_extra.get("members", 1) == members
+
+
 @pytest.mark.parametrize("argument", ["--k8sha-cluster=local=local", "test_inner.py"])
 def test_nothing_is_applied_to_a_named_cluster_or_for_own_tests(inner, argument):
     inner.write(OWN_TESTS)
