@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import blocks
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.faults.probes import enforcement
-from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, summary
+from pytest_k8sha.faults.probes.summary import WINDOWS_KEPT, fault_data, summary
 
 if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.outage import Fault, Judgement, Outage
@@ -48,8 +48,7 @@ class TrafficResult:
 
     def conclude(self, route_problem: str) -> None:
         """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
-        self._narrow_cluster_losses()
-        outage = self.watch.probe.outage()
+        outage = self._narrowed(self.watch.probe.outage())
         incomplete = ""
         try:
             self.users.conclude(outage, route_problem)
@@ -67,15 +66,15 @@ class TrafficResult:
         if not judgements:
             blocks.check_at_end(lambda: self._check_unread(outage))
 
-    def _narrow_cluster_losses(self) -> None:
+    def _narrowed(self, outage: Outage) -> Outage:
         """Starts the loss of a cluster at the last request that it answered. A busy container engine takes seconds to
         begin the freeze, which are not part of the recovery."""
-        probe = self.watch.probe
-        samples = probe.outage().samples
+        faults = list(outage.faults)
         for event in self.watch.events:
             if event.loses_cluster:
-                start = _last_answer(event.cluster, event.fault, samples)
-                probe.faults[probe.faults.index(event.fault)] = replace(event.fault, start=start)
+                start = _last_answer(event.cluster, event.fault, outage.samples)
+                faults[faults.index(event.fault)] = replace(event.fault, start=start)
+        return replace(outage, faults=faults)
 
     def report_interruption(self, error: BaseException) -> None:
         """Reports the requests until an error ended the block, and adds their failures to its message."""
@@ -105,6 +104,9 @@ class TrafficResult:
 
     def _report(self, outage: Outage, judgements: Sequence[Judgement]) -> None:
         timeline = summary(self.watch.probe, outage, self.subject, judgements)
+
+        # The report aligns the timelines of a test by their faults, so these keep their announced times.
+        timeline["faults"] = [fault_data(fault, outage.began) for fault in self.watch.probe.faults]
         if self.standby:
             timeline["answered"] = _answering_clusters(outage)[:WINDOWS_KEPT]
         self.judge.timelines.append(timeline)
