@@ -41,7 +41,9 @@ class ExperimentScope:
             except (Inconclusive, UsageError):
                 return False  # the preflight check reports it, if the experiment runs there
 
-        namespaces = cluster.running_test.ready_namespaces() if cluster.running_test else []
+        # Not a member of `RunningTest`, which other plugins may implement as it is.
+        ready_namespaces = getattr(cluster.running_test, "ready_namespaces", None)
+        namespaces = ready_namespaces() if ready_namespaces else []
         used = [name for name in dict.fromkeys(namespaces) if cluster.guard.owns(name)]
         return cls(lambda: cluster.namespace, used, cluster.guard.owns, has_targets)
 
