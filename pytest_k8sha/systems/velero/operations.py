@@ -61,7 +61,7 @@ class Operation:
         selector = f"velero.io/{self.kind.lower()}-name={self.name}"
         return self._copies.list(self.namespace, labels=selector)
 
-    def has_ended_within(self, timeout: float) -> bool:
+    def _has_ended_within(self, timeout: float) -> bool:
         return wait_at_most(
             lambda: value_at(self.find(), "status.phase") in ENDED,
             goal=f"{self} has ended",
@@ -73,7 +73,7 @@ class Operation:
     def await_end(self, deadline: clock.Deadline, inspect: Callable[[], None]) -> Object:
         """Returns the object once it has ended, or as it is at the deadline. Velero waits for hours for a pod that
         cannot start, so ``inspect`` is called every few seconds, and may raise."""
-        while not self.has_ended_within(min(deadline.left, _INSPECTION_INTERVAL)):
+        while not self._has_ended_within(min(deadline.left, _INSPECTION_INTERVAL)):
             inspect()
             if deadline.passed:
                 break
@@ -111,7 +111,18 @@ class Operation:
         lines = [line for line in log.splitlines() if self.name in line and "level=error" in line]
         return [": ".join(_LOG_TEXT.findall(line)).replace('\\"', '"') for line in lines[:3]]
 
-    def cancel_copies(self) -> None:
+    def stop(self) -> None:
+        """Ends it early if it still runs. Velero refuses to delete such a Backup. If such a Restore is deleted, Velero
+        keeps trying to update it, and finishes no other meanwhile."""
+
+        def has_stopped() -> bool:
+            self._cancel_copies()
+            obj = self.find()
+            return obj is None or value_at(obj, "status.phase") in {*ENDED, "Deleting"}
+
+        eventually(has_stopped, what=f"{self} has ended", timeout=_DELETION_TIMEOUT)
+
+    def _cancel_copies(self) -> None:
         """Cancels its unfinished copies of volumes, which would keep Velero from starting the next operation."""
         for volume_copy in self.volume_copies():
             phase = value_at(volume_copy, "status.phase") or "New"
@@ -126,7 +137,7 @@ class Operation:
 
     def delete(self) -> None:
         """Deletes the object, and waits for Velero's finalizer. That leaves the data of a Backup in the store."""
-        self.cancel_copies()
+        self.stop()
         self._resource.delete(self.name, self.namespace, missing_ok=True)
         eventually(lambda: not self.find(), what=f"{self} is deleted", timeout=_DELETION_TIMEOUT)
 
@@ -138,9 +149,7 @@ def delete_backup(cluster: Cluster, way: Mapping[str, Any]) -> None:
 
     backup = Operation(cluster, way["namespace"], "Backup", way["name"])
     if backup.find():
-        # Velero refuses to delete a Backup that is in progress.
-        backup.cancel_copies()
-        backup.has_ended_within(_DELETION_TIMEOUT)
+        backup.stop()
         _request_deletion(backup)
 
     if way["repository"]:
