@@ -482,10 +482,10 @@ def _resolve_paths(
 
         if order.chaos_mesh:
             release = order.chaos_mesh
-            key = ("clusters", name, "chaos_mesh")
-            release.values = [absolute(path, *key) for path in release.values]
+            release_path = ("clusters", name, "chaos_mesh")
+            release.values = [absolute(path, *release_path) for path in release.values]
             if release.chart:
-                release.chart = absolute(release.chart, *key)
+                release.chart = absolute(release.chart, *release_path)
 
         for i, tenant in enumerate(order.tenants):
             tenant_path = ("clusters", name, "tenants", i)

@@ -18,6 +18,11 @@ from pytest_k8sha.systems.kind.engine import Engine
 from tests.kind.kind_clusters import ROOT, Images
 
 BASE = "localhost/k8sha/busybox:1"
+PYTHON = "localhost/k8sha/python:3"
+DEBIAN_PYTHON = b"""FROM rig/bookworm:latest
+RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends python3-venv && \\
+  rm -rf /var/lib/apt/lists/* /var/cache/apt
+"""
 DEV = "--k8sha-cluster dev=kind"
 
 
@@ -32,12 +37,33 @@ def copy_shop(folder: Path, engine: Engine, images: Images) -> None:
         dockerfile.write_text(re.sub("FROM .*", f"FROM {BASE}", dockerfile.read_text()))
 
 
+def build_python_example(folder: Path, engine: Engine, images: Images) -> None:
+    """Copies the example with this folder's name, and builds its image: on Debian's Python, if none can be pulled."""
+    shutil.copytree(ROOT / "examples" / folder.name, folder)
+    if images.rigged:
+        engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
+        dockerfile = folder / "Dockerfile"
+        dockerfile.write_text(re.sub("FROM .*", f"FROM {PYTHON}", dockerfile.read_text()))
+
+    engine.build(f"{folder.name}:dev", folder, timeout=300)
+
+
 @dataclass
 class Team:
-    """A folder with the examples, on a machine that keeps the cluster ``dev``."""
+    """A folder with examples, and the environment of a user who keeps clusters for them."""
 
     home: Path
     env: dict[str, str]
+
+    @classmethod
+    def at(cls, home: Path, images: Images) -> Team:
+        env = {
+            "K8SHA_STATE": str(home / "state"),
+            "K8SHA_NODE_IMAGE": images.node,
+            "K8SHA_PROBE_IMAGE": images.probe,
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        }
+        return cls(home, {**os.environ, **env})
 
     def run(self, lines: str, folder: str = "shop", **env: str) -> str:
         done = processes.run(
@@ -74,14 +100,7 @@ def team_in(home: Path, engine: Engine, images: Images) -> Iterator[Team]:
     # `k8sha init` would apply the manifests there.
     for test in Path(__file__).with_name("data").glob("*.py"):
         shutil.copy(test, home / "shop")
-    env = {
-        "K8SHA_STATE": str(home / "state"),
-        "K8SHA_NODE_IMAGE": images.node,
-        "K8SHA_PROBE_IMAGE": images.probe,
-    }
-    team = Team(
-        home, {**os.environ, **env, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    )
+    team = Team.at(home, images)
     engine.build("shop:dev", home / "shop", timeout=300)
     try:
         team.run("k8sha up --cluster dev=kind")

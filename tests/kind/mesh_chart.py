@@ -28,8 +28,8 @@ VALUES = {
 """Only what concerns the images. The key itself must provide the settings for kind."""
 
 
-def chaos_mesh_option(folder: Path) -> str:
-    """Writes a chart and its values into ``folder``, and returns ``chaos_mesh=CHART+VALUES``.
+def local_chart(folder: Path) -> str:
+    """Writes a chart and its values into ``folder``, and returns ``CHART+VALUES``.
 
     Skips the test, with the reason, if Chaos Mesh was not built. It downloads nothing.
     """
@@ -49,7 +49,7 @@ def chaos_mesh_option(folder: Path) -> str:
 
     values = folder / "chaos-mesh-values.yaml"
     values.write_text(json.dumps(VALUES))
-    return f"chaos_mesh={chart}+{values}"
+    return f"{chart}+{values}"
 
 
 def _copy_writable(source: Path, destination: Path) -> None:

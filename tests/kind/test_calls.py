@@ -10,37 +10,23 @@ import subprocess  # noqa: TID251 - the test kills the run, and nothing else
 import pytest
 
 from pytest_k8sha.core.wait import eventually
-from tests.kind.example_project import DEV, team_in
-from tests.kind.kind_clusters import ROOT
+from tests.kind.example_project import DEV, PYTHON, build_python_example, team_in
 
-PYTHON = "localhost/k8sha/python:3"
-DEBIAN_PYTHON = b"""FROM rig/bookworm:latest
-RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends python3-venv && \\
-  rm -rf /var/lib/apt/lists/* /var/cache/apt
-"""
 STORE = "bookstore"
 
 
 @pytest.fixture(scope="module")
 def team(engine, images, tmp_path_factory):
     with team_in(tmp_path_factory.mktemp("team"), engine, images) as created:
-        folder = shutil.copytree(ROOT / "examples" / STORE, created.home / STORE)
+        folder = created.home / STORE
+        build_python_example(folder, engine, images)
         shutil.copy(created.home / "shop" / "call_faults.py", folder)
         if images.rigged:
-            engine.run(
-                "build", "--network", "host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600
-            )
-            (folder / "Dockerfile").write_text(
-                re.sub("FROM .*", f"FROM {PYTHON}", (folder / "Dockerfile").read_text())
-            )
             created.env["K8SHA_PROXY_IMAGE"] = PYTHON
-        engine.build("bookstore:dev", folder, timeout=300)
         yield created
 
 
 def test_the_corrected_example_passes(team):
-    example = (ROOT / "examples" / STORE / "test_bookstore.py").read_text().partition("\n\n\n")[2]
-    assert f"```python\n{example}```" in (ROOT / "README.md").read_text()
     (result,) = team.passes(f"test_bookstore.py {DEV}", STORE)
     assert {
         row["call"]: row["dependency"].split()[0] for row in result["tables"]["dependencies"]

@@ -1,5 +1,5 @@
 """The example applications, `k8sha init` and the action, as a team runs them. The README's example is in
-test_readme.py."""
+test_guestbook.py."""
 
 from __future__ import annotations
 
@@ -63,7 +63,8 @@ def test_the_shop_under_faults(team: Team) -> None:
     crash, node, zone = (
         result["timelines"][0] for result in team.passes(f"test_faults.py -k 'not drain' {DEV}")
     )
-    assert [len(timeline["faults"]) for timeline in (crash, node, zone)] == [1, 2, 2]
+    first_faults = [timeline["faults"][0]["name"] for timeline in (crash, node, zone)]
+    assert [name.split()[0] for name in first_faults] == ["pod", "node", "zone"]
     assert crash["windows"]
     assert node["windows"]
     assert zone["windows"]

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
-import shutil
 import sys
 from pathlib import Path
 
@@ -12,26 +10,17 @@ from pytest_k8sha.core import processes
 from pytest_k8sha.systems.kind.engine import Engine
 from tests.integration.helpers import velero_rig
 from tests.kind import kind_clusters
-from tests.kind.kind_clusters import ROOT, Images
+from tests.kind.example_project import build_python_example
+from tests.kind.kind_clusters import Images
 from tests.kind.shared_velero import shared_velero
-from tests.kind.test_calls import DEBIAN_PYTHON, PYTHON
 
 TESTS = Path(__file__).with_name("data") / "velero_backups.py"
-
-
-def build_guestbook(engine: Engine, images: Images, folder: Path) -> None:
-    shutil.copytree(ROOT / "examples" / "guestbook", folder)
-    if images.rigged:
-        engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
-        dockerfile = folder / "Dockerfile"
-        dockerfile.write_text(re.sub("FROM .*", f"FROM {PYTHON}", dockerfile.read_text()))
-    engine.build("guestbook:dev", folder, timeout=300)
 
 
 def test_good_backups_restore_and_broken_ones_fail(engine: Engine, images: Images, tmp_path: Path):
     """See data/velero_backups.py."""
     velero_rig.provided()  # skips before any cluster is created
-    build_guestbook(engine, images, tmp_path / "guestbook")
+    build_python_example(tmp_path / "guestbook", engine, images)
     orders = [images.order("east", nodes=1), images.order("west", nodes=1, subnet=1)]
     command = [sys.executable, "-m", "pytest", "--noconftest", str(TESTS)]
     env = {**os.environ, "K8SHA_STATE": str(tmp_path / "user")}

@@ -81,7 +81,7 @@ class PodRequest:
     body: bytes | None
 
     @classmethod
-    def parse(cls, line: str, body: Any, headers: Mapping[str, str]) -> PodRequest:
+    def parse(cls, line: str, body: Any, headers: Mapping[str, Any]) -> PodRequest:
         """Builds a request from the arguments of `Cluster.request`. Raises `UsageError`."""
         match = _REQUEST_LINE.fullmatch(line)
         if not match:

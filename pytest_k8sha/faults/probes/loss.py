@@ -110,7 +110,10 @@ class Loss:
 
     def __bool__(self) -> bool:
         # With a truth value, either `assert loss` or `assert not loss` would pass after a loss.
-        raise UsageError("a Loss is neither true nor false", remedy="write `assert loss.clean`")
+        if not self.clean:
+            problem = f"a Loss that is not clean is neither true nor false: {self}"
+            raise UsageError(problem, remedy="test `loss.clean`, or `loss is not None`")
+        return True
 
     def __repr__(self) -> str:
         """pytest shows this for ``assert loss.clean, loss``."""

@@ -42,9 +42,9 @@ class MeasuredWrites:
         timeout: float,
         around_block: AbstractContextManager[None] | None = None,
     ) -> None:
-        if not isinstance(rate, int | float) or not SLOWEST <= rate <= FASTEST:
+        if not _is_number(rate) or not SLOWEST <= rate <= FASTEST:
             raise UsageError("the rate must be 5 to 1,000 writes per second", value=rate)
-        if not isinstance(timeout, int | float) or not 0 < timeout <= 86_400:
+        if not _is_number(timeout) or not 0 < timeout <= 86_400:
             raise UsageError("the timeout must be more than 0 and at most 86,400 s", value=timeout)
 
         self._objective = parse_objective(objective)
@@ -134,3 +134,7 @@ class MeasuredWrites:
 
         counts = f"{len(final.missing)} of {final.loss.acknowledged}"
         return f"<{counts} acknowledged writes are lost on {final.source}>"
+
+
+def _is_number(value: object) -> bool:
+    return isinstance(value, int | float)

@@ -131,7 +131,7 @@ def _of_pods(target: ReadyPods, port: int | str, *, is_primary: bool) -> Iterato
         ports = set(declared_ports(obj))
         if not port:
             probed = pod_ports.probed(containers(obj))
-            ports |= {(TCP, number) for number in probed if isinstance(number, int)}
+            ports |= {(TCP, number) for number in probed}
         elif isinstance(port, str):
             ports = {(each.protocol, each.number) for each in pod.ports if each.name == port}
         else:

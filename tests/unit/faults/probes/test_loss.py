@@ -165,3 +165,7 @@ def test_a_failed_assertion_shows_the_loss_and_not_the_survivors() -> None:
 def test_a_loss_cannot_be_asserted_by_itself() -> None:
     with pytest.raises(UsageError):
         bool(loss.Loss(acknowledged=1, lost=[1]))
+
+
+def test_a_clean_result_is_true() -> None:
+    assert loss.Loss(acknowledged=1, ok=[1])

@@ -1,4 +1,4 @@
-"""What every CI run proves on kind, with the commands of a user: the README's example, a drain under traffic, a
+"""What every CI run proves on kind, with the commands of a user: an update and a drain under traffic, a
 NetworkPolicy with real packets, and a database failover."""
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.disaster_recovery.databases.failover_verdict import TABLE
 from pytest_k8sha.systems.postgres import SYSTEM
 from tests.kind.example_project import DEV, team_in
-from tests.kind.kind_clusters import ROOT
 
 
 @pytest.fixture(scope="module")
@@ -22,13 +21,8 @@ def team(engine, images, tmp_path_factory):
         yield created
 
 
-def test_the_first_screen_of_the_readme(team):
-    """Its test is the example's file, and passes by its commands."""
-    readme = (ROOT / "README.md").read_text()
-    test, commands = re.findall(r"(?ms)^```python\n(.*?)^```\s+```sh\n(.*?)^```", readme)[0]
-    assert test == (team.home / "shop" / "test_shop.py").read_text()
-    (result,) = team.results(commands.partition("cd examples/shop\n")[2])
-    assert result["verdict"] == "passed"
+def test_an_update_under_traffic_loses_no_request(team):
+    assert team.passes(f"test_shop.py {DEV}")
 
 
 def test_a_drain_under_traffic_loses_no_request(team):
