@@ -28,6 +28,10 @@ _checks: list[Callable[[], None]] = []
 _timelines: list[Callable[[], list[dict[str, Any]]]] = []
 
 
+class ObjectiveMissed(AssertionError):
+    """A block has run to its end, and its measurement has failed. The blocks around it can still finish theirs."""
+
+
 def must_enter(call: str, manager: AbstractContextManager[_T]) -> AbstractContextManager[_T]:
     """Wraps a context manager, so that the running test fails unless it enters it. ``call`` names the function that
     the test called, such as ``cluster.traffic``."""

@@ -252,7 +252,9 @@ class Verdicts:
 
         # "unfinished" says why the check did not reach all of its subjects, and is empty if it did.
         if case.judged and verdict is Verdict.FAILED:
-            fields["unfinished"] = case.judge.unfinished(error)
+            # An ordinary test has no subjects left after a failed assertion.
+            is_complete = case.spec is None and isinstance(error, AssertionError)
+            fields["unfinished"] = "" if is_complete else case.judge.unfinished(error)
 
         result: dict[str, Any] = plain(fields)
         if case.judged and verdict is Verdict.INCONCLUSIVE and error is None and not case.broken:

@@ -98,6 +98,18 @@ def test_it(cluster, web):
     assert {clause["figure"] for clause in timeline["objective"]} == {"downtime", "longest"}
 
 
+def test_a_failed_assertion_after_a_fault_is_not_also_inconclusive(real: Inner) -> None:
+    test = """
+def test_it(cluster, chaos, web):
+    chaos.run("kill.yaml")
+    assert not is_killed(cluster, web)
+"""
+    result = result_of(real, test)
+
+    assert result["verdict"] == "failed"
+    assert not result.get("unfinished")
+
+
 NO_FAULT = {
     "no workload": """
 @pytest.mark.chaos("kill.yaml")

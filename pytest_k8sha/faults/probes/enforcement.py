@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
+from pytest_k8sha.core.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
@@ -43,7 +44,7 @@ def enforce(subject: str, outage: Outage, judgements: Sequence[Judgement]) -> No
     failed = [j for j in judgements if j.verdict is Verdict.FAILED]
     if failed:
         lines = [f"{subject} missed its objective {_describe_clause(j)}" for j in failed]
-        raise AssertionError("\n".join([*lines, *describe_requests(subject, outage)]))
+        raise ObjectiveMissed("\n".join([*lines, *describe_requests(subject, outage)]))
 
     undecided = [j for j in judgements if j.verdict is not Verdict.PASSED]
     if undecided:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import container_statuses
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import SETTLE, Probe
@@ -100,8 +101,11 @@ class Traffic:
             try:
                 state_before = self._state(namespaces())
                 block = Fault("the test's own changes", clock.now())
-                with observing(watch):
-                    yield self.users
+                try:
+                    with observing(watch):
+                        yield self.users
+                except ObjectiveMissed as error:
+                    result.inner_failure = error
 
                 self._await_effects(watch, block, namespaces())
                 is_unchanged = (

@@ -32,6 +32,8 @@ class TrafficResult:
     users: MeasuredUsers
     standby: str
     judge: Judge
+    inner_failure: blocks.ObjectiveMissed | None = None
+    """The failure of a measurement inside the block, such as lost writes. It is raised when the traffic has ended."""
 
     def mark_changes(self, block: Fault, *, is_unchanged: bool) -> None:
         """Marks the test's ``block`` as the cause of whatever no fault explains, such as the errors of a rollout."""
@@ -48,6 +50,17 @@ class TrafficResult:
 
     def conclude(self, route_problem: str) -> None:
         """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
+        try:
+            self._evaluate(route_problem)
+        except (blocks.ObjectiveMissed, Inconclusive) as error:
+            if self.inner_failure is None:
+                raise
+            self.inner_failure.add_note(str(error))
+
+        if self.inner_failure is not None:
+            raise self.inner_failure
+
+    def _evaluate(self, route_problem: str) -> None:
         outage = self._narrowed(self.watch.probe.outage())
         incomplete = ""
         try:
@@ -82,6 +95,8 @@ class TrafficResult:
         outage = self.watch.probe.outage()
         self._report(outage, enforcement.evaluate(outage, enforcement.INTERRUPTED))
 
+        if self.inner_failure is not None:
+            error.add_note(str(self.inner_failure))
         if outage.failed:
             error.add_note("\n".join(enforcement.describe_requests(self.subject, outage)))
 

@@ -94,11 +94,13 @@ def network_probes(container: Container) -> Iterator[tuple[str, str, Any]]:
 
 def probed(containers: Iterable[Container]) -> set[int]:
     """Returns the numbers of the ports that probes connect to."""
-    numbers = set[int]()
+    ports = set[int | str]()
     for container in containers:
         names = numbers_by_name([container])
-        numbers.update(names.get(port, port) for _, _, port in network_probes(container))
-    return numbers
+        ports.update(names.get(port, port) for _, _, port in network_probes(container))
+
+    # A probe can name a port that its container does not declare.
+    return {port for port in ports if isinstance(port, int)}
 
 
 def target_of(service_port: Mapping[str, Any]) -> Any:

@@ -8,6 +8,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import durations
+from pytest_k8sha.core.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes.interval import Interval
@@ -135,7 +136,7 @@ def enforce(judgements: Sequence[Judgement]) -> None:
         if judgement.verdict is Verdict.FAILED
     ]
     if failures:
-        raise AssertionError("\n".join(failures))
+        raise ObjectiveMissed("\n".join(failures))
 
     for judgement in judgements:
         if judgement.verdict is not Verdict.PASSED:

@@ -200,3 +200,19 @@ def test_a_probe_of_a_service_names_traffic() -> None:
         pytest_k8sha.availability("service/shop")
 
     assert "cluster.traffic" in raised.value.remedy
+
+
+@pytest.mark.parametrize(("errors", "verdict"), [(0, "passed"), (5, "failed")])
+def test_lost_writes_fail_the_test_and_the_traffic_is_still_evaluated(shop, errors, verdict):
+    lost_writes = blocks.ObjectiveMissed("3 writes are lost")
+
+    def lose_writes():
+        with shop.traffic("error_rate <= 1%", rate=20):
+            shop.fail(errors)
+            raise lost_writes
+
+    with pytest.raises(AssertionError) as failure:
+        lose_writes()
+
+    assert failure.value is lost_writes
+    assert shop.verdicts() == [verdict]
