@@ -6,10 +6,10 @@ The probes and the model of network policies depend on `Cluster`, so the plugin 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs.verbs import START, Verbs
+from pytest_k8sha.clusters.reach_spec import READY_TIMEOUT, ReachSpec
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
@@ -17,18 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.answers import ReachResult, YesOrNo
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
-
-
-@dataclass(frozen=True)
-class ReachSpec:
-    """The arguments of `can_reach`. ``source`` is a tenant, or a reference to a workload."""
-
-    source: Any
-    target: Reference
-    namespace: str
-    port: int | str
-    timeout: float
-    source_namespace: str = ""
 
 
 def _outside_a_test(_: ReachSpec) -> ReachResult:
@@ -51,7 +39,7 @@ class ReachVerbs(Verbs):
         *,
         source_namespace: str = "",
         port: int | str = 0,
-        timeout: float = START,
+        timeout: float = READY_TIMEOUT,
     ) -> ReachResult:
         """Opens TCP connections from inside a workload's pod to a Service, a workload or a pod::
 

@@ -90,7 +90,7 @@ class WriteVerbs(ResilienceVerbs):
         rate: float = 20.0,
         timeout: float = 60.0,
     ) -> Writes:
-        """Sends ``rate`` writes per second during the block, and fails the test if a fault loses one::
+        """Sends up to ``rate`` writes per second during the block, and fails the test if a fault loses one::
 
             def write(cluster, key, value):
                 cluster.request("service/shop", f"PUT /entries/{key}", value)

@@ -241,7 +241,7 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
 
         for tenant in session.models.prepare(order.tenants):
             step = f"could not set up tenant {tenant.name}"
-            session.progress(f"{name}: tenant {tenant.name} of the model {tenant.model}")
+            session.progress(f"{name}: tenant {tenant.name} (model: {tenant.model})")
             session.models.create(cluster, tenant)
             ready.tenants.append(tenant.model_dump(mode="json"))
 

@@ -22,7 +22,7 @@ from pytest_k8sha.plugin.item_state import judge_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.clusters.reach_verbs import ReachSpec
+    from pytest_k8sha.clusters.reach_spec import ReachSpec
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -48,7 +48,9 @@ class Questions:
             _explain(error, self._results)
             raise
         finally:
-            texts = [str(each) for each in self._results if isinstance(each, ReachResult)]
+            # The first line names the policies. The single connections would not fit into a cell.
+            connections = [each for each in self._results if isinstance(each, ReachResult)]
+            texts = [str(each).partition("\n")[0] for each in connections]
             if texts:
                 judge_of(item).table(TABLE, [{"result": text} for text in dict.fromkeys(texts)])
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.clusters.kube import integer_fields
 from pytest_k8sha.core import garbage_collection
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import SUFFIXES
@@ -112,6 +113,7 @@ def _objects(
 
         for member in members:
             filled = substitute(member, values)
+            integer_fields.convert_placeholders(member, filled)
             problems += _validate(filled, member, lines, path, values)
             yield filled
 

@@ -30,6 +30,7 @@ class Answer:
 def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
     """The parsed body (text where it is not JSON). Raises `ApiError` for a status of 400 or more, and `TransportError`
     for a body that was cut."""
+    __tracebackhide__ = True  # pytest shows the test's line, and then the server's message
     raw = response.data
     is_json = "json" in response.headers.get("Content-Type", "")
     try:

@@ -36,6 +36,7 @@ class LedgerWriter:
 
     ``rate`` is in writes per second, ``threads`` limits the writes in flight, and ``size`` is the size of each body in
     bytes. ``missed`` counts the writes skipped because no thread was free, which makes the loss measurement coarser.
+    With ``overlap_after``, each write waits up to that many seconds for the end of the previous one.
 
     For example::
 
@@ -48,12 +49,21 @@ class LedgerWriter:
     """
 
     def __init__(
-        self, ledger: Ledger, store: Writer, *, rate: float = 10.0, threads: int = 8, size: int = 0
+        self,
+        ledger: Ledger,
+        store: Writer,
+        *,
+        rate: float = 10.0,
+        threads: int = 8,
+        size: int = 0,
+        overlap_after: float = 0.0,
     ) -> None:
         self.ledger = ledger
         self.store = store
         self._period = 1.0 / rate
         self._size = size
+        self._overlap_after = overlap_after
+        self._previous_write: threading.Event | None = None
         self._stop = threading.Event()
         self._slot_lock = threading.Lock()
         self._next_slot = 0
@@ -104,6 +114,11 @@ class LedgerWriter:
         """Takes the next slot of the schedule and writes in it, until the writer stops. Runs in each thread."""
         while not self._stop.is_set():
             with self._slot_lock:  # only one thread at a time waits for the next slot
+                if self._overlap_after and self._previous_write:
+                    self._previous_write.wait(self._overlap_after)
+                    if self._stop.is_set():
+                        return
+
                 due = self._began + self._next_slot * self._period
                 late = clock.now() - due
                 if late >= self._period:  # every thread was busy: skip the missed slots
@@ -112,6 +127,7 @@ class LedgerWriter:
                 elif self._stop.wait(max(0.0, -late)):
                     return
                 self._next_slot += 1
+                has_ended = self._previous_write = threading.Event()
 
             try:
                 # If the store raises a `K8shaError`, the outcome stays *info*.
@@ -120,3 +136,5 @@ class LedgerWriter:
             except BaseException as error:  # noqa: BLE001 - `__exit__` reports it; a thread cannot raise it
                 self._failure = error
                 self._stop.set()
+            finally:
+                has_ended.set()

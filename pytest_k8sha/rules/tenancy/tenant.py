@@ -7,8 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.clusters.reach_verbs import ReachSpec
-from pytest_k8sha.clusters.verbs.verbs import START
+from pytest_k8sha.clusters.reach_spec import READY_TIMEOUT, ReachSpec
 from pytest_k8sha.core import caller
 from pytest_k8sha.core.answers import AccessResult, ReachResult
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
@@ -404,7 +403,12 @@ class Tenant:
         return self.persona("workload")
 
     def can_reach(
-        self, target: Reference, namespace: str = "", *, port: int | str = 0, timeout: float = START
+        self,
+        target: Reference,
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        timeout: float = READY_TIMEOUT,
     ) -> ReachResult:
         """Opens TCP connections from new pods of this tenant to a Service, a workload or a pod::
 

@@ -80,8 +80,9 @@ def test_a_timeline_is_built_from_its_fields():
     ]
     values += [0.5, (0.01,), (0.02,), (3,), (0,), "web.samples", "abc"]
     timeline = module.Timeline(*values)
-    assert list(vars(timeline).values()) == values
-    names = [name.replace("objective", "demands") for name in vars(timeline)]
+    earlier_fields = list(vars(timeline))[: len(values)]  # later fields are optional
+    assert [getattr(timeline, name) for name in earlier_fields] == values
+    names = [name.replace("objective", "demands") for name in earlier_fields]
     assert module.Timeline(**dict(zip(names, values, strict=True))) == timeline
     assert (fault.end, window.lasted, demand.value) == (2.0, (0.9, 1.1), (0.9, 1.1))
 

@@ -15,6 +15,7 @@ from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.objective import FASTEST
 from pytest_k8sha.faults.service_tests.writes.continuous import ContinuousWrites, WritesSetup
 from pytest_k8sha.faults.service_tests.writes.functions import FunctionStore, require_function
+from pytest_k8sha.faults.service_tests.writes.stream import SLOWEST
 from pytest_k8sha.faults.service_tests.writes.verdict import parse_objective
 
 if TYPE_CHECKING:
@@ -23,9 +24,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
-
-SLOWEST = 5.0
-"""The lowest rate, in writes per second. Below it, a short replication lag fits between two writes."""
 
 
 class MeasuredWrites:

@@ -1,4 +1,4 @@
-"""The writes to the primary, at a constant rate."""
+"""The writes to the primary, at an even pace."""
 
 from __future__ import annotations
 
@@ -19,6 +19,13 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
+SLOWEST = 5.0
+"""The lowest rate, in writes per second. Below it, a short replication lag fits between two writes."""
+
+SLOWDOWN = 4
+"""The factor by which slow writes may lower the rate. On a saturated machine, concurrent writes are all acknowledged
+at once, and a lagging replica catches up in the pause after them."""
+
 MIN_WRITES = 10
 """The writes that must be acknowledged before the block begins, so that there is data to lose."""
 
@@ -35,7 +42,11 @@ class WriteStream:
         self._timeout = timeout
         self._mistake: BaseException | None = None
         self.last_failure = "no write has failed"
-        self.writer = LedgerWriter(ledger, self, rate=rate, threads=store.threads)
+
+        overlap_after = min(SLOWDOWN / rate, 1 / SLOWEST)
+        self.writer = LedgerWriter(
+            ledger, self, rate=rate, threads=store.threads, overlap_after=overlap_after
+        )
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         timeout = min(WRITE_TIMEOUT, self._timeout)

@@ -26,7 +26,7 @@ from pytest_k8sha.rules.tenancy.tenant import Tenant
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.clusters.reach_verbs import ReachSpec
+    from pytest_k8sha.clusters.reach_spec import ReachSpec
     from pytest_k8sha.clusters.verbs.verbs import Reference
     from pytest_k8sha.core.answers import ReachResult
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
@@ -15,8 +15,12 @@ import pytest
 from pytest_k8sha.clusters.kube.execute import Executed
 from pytest_k8sha.core import blocks, clock
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.fault_events import announced
+from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.faults.probes.outage import Fault
+from pytest_k8sha.faults.probes.writer import LedgerWriter
+from pytest_k8sha.faults.probes.writes import Outcome
 from pytest_k8sha.faults.service_tests.writes import continuous, verdict
 from pytest_k8sha.faults.service_tests.writes.calls import StoreCalls
 from pytest_k8sha.faults.service_tests.writes.functions import (
@@ -393,3 +397,23 @@ async def asynchronous_read(_: object) -> None: ...
 def test_an_unusable_function_is_refused(read: object) -> None:
     with pytest.raises(UsageError):
         require_function(read, "read", "cluster")
+
+
+def test_a_slow_write_delays_the_next_one(tmp_path) -> None:
+    in_flight = threading.Lock()
+    were_alone = []
+
+    def write(seq: int, payload: bytes) -> Outcome:
+        were_alone.append(not in_flight.locked())
+        with in_flight:
+            clock.pause(0.02)
+        return Outcome.OK
+
+    store = SimpleNamespace(write=write)
+    with (
+        closing(Ledger.open(tmp_path / "ledger.jsonl")) as ledger,
+        LedgerWriter(ledger, store, rate=500, overlap_after=30),
+    ):
+        eventually(lambda: len(were_alone) >= 5)
+
+    assert all(were_alone)
