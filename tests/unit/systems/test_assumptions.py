@@ -50,13 +50,15 @@ FILES = {"apply.sh", "docker-entrypoint.sh", *(path.name for path in PACKAGE.rgl
 """File names that look like a domain."""
 
 NAMES_ALONE = {
+    "clusters/verbs/partial_objects.py",
     "reports/openreports.py",
     "rules/permissions.py",
     "rules/lint/manifest_set.py",
     "rules/lint/skipped.py",
+    "systems/velero/readiness.py",
 }
 """They list kinds that a trial restore leaves out, that a role covers, and that make other objects, or they
-write a file format; none reads such objects."""
+handle a file format, or choose a remedy by the name of a provisioner; none reads such objects from a cluster."""
 
 
 def texts(path: Path) -> Iterator[str]:
