@@ -24,6 +24,7 @@ _T = TypeVar("_T")
 
 # These belong to the process, since a test can create a probe without any fixture, and in any thread.
 _not_entered: dict[object, str] = {}
+_unmeasured_faults: list[str] = []
 _checks: list[Callable[[], None]] = []
 _timelines: list[Callable[[], list[dict[str, Any]]]] = []
 
@@ -77,6 +78,15 @@ def check_at_end(
     _timelines.append(timelines)
 
 
+def note_unmeasured_fault(name: str) -> None:
+    _unmeasured_faults.append(name)
+
+
+def unmeasured_faults() -> list[str]:
+    """Returns the faults that the running test has injected while it sent no requests."""
+    return list(_unmeasured_faults)
+
+
 def unreported_timelines() -> list[dict[str, Any]]:
     return [timeline for timelines in _timelines for timeline in timelines()]
 
@@ -90,6 +100,7 @@ def run_checks() -> None:
 def forget() -> None:
     """Forgets the context managers and the results of earlier tests."""
     _not_entered.clear()
+    _unmeasured_faults.clear()
     _checks.clear()
     _timelines.clear()
 

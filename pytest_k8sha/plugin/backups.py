@@ -9,8 +9,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.backup_verbs import NamespaceBackup
-from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import K8shaError, UsageError
+from pytest_k8sha.core import blocks, clock
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
 from pytest_k8sha.plugin.item_state import judge_of
 
 if TYPE_CHECKING:
@@ -146,7 +146,21 @@ class ClusterBackups:
 
         self._warn(not_covered)
         row["result"] = f"ready after {deadline.spent:.1f} s"
+
+        # The restore of a wider-scoped fixture may be meant for a later test.
+        has_volumes = backup.claims or backup.not_saved
+        if has_volumes and self.backups.request().scope == "function":
+            cluster.guard.unread.add(namespace)
+            blocks.check_at_end(partial(self._require_read, namespace))
         return namespace
+
+    def _require_read(self, namespace: str) -> None:
+        """An application can become ready without its data, so only the test can tell whether they are back."""
+        if namespace in self.cluster.guard.unread:
+            raise Inconclusive(
+                f"the test never read the restored data in namespace {namespace} on cluster {self.cluster.name}",
+                remedy="compare them with request, execute or checksum, on that cluster and in that namespace",
+            )
 
     def fill(self, pod: Object, path: str, container: str, size: str | int) -> str:
         from pytest_k8sha.disaster_recovery.backup.volumes.pod_directory import PodDirectory

@@ -16,6 +16,7 @@ import pytest
 
 from pytest_k8sha.core.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.faults.chaos import files
 from pytest_k8sha.faults.chaos.abort import Abort
 from pytest_k8sha.faults.chaos.experiment import require_ceiling
@@ -251,6 +252,7 @@ class Chaos:
             event.is_block = is_block
             began, _ = live.report.injected
             event.injected(began)
+            self._say(f"the experiment {experiment.name} has hit {listed(live.report.targets)}")
 
             yield live
             event.before_undo()
@@ -372,12 +374,16 @@ class Chaos:
         return [scope.with_accepted_risks(experiment) for experiment in experiments]
 
     def _report_outside(self, experiment: ExperimentSpec, namespaces: set[str]) -> None:
-        session = sessions.of(self._item.config) if self._item else None
-        if session and namespaces:
-            session.progress.say(
-                f"{self.cluster.name}: the experiment {experiment.name} selects pods outside the test, "
+        if namespaces:
+            self._say(
+                f"the experiment {experiment.name} selects pods outside the test, "
                 f"in the namespace {', '.join(sorted(namespaces))}"
             )
+
+    def _say(self, text: str) -> None:
+        session = sessions.of(self._item.config) if self._item else None
+        if session:
+            session.progress.say(f"{self.cluster.name}: {text}")
 
 
 def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | None, list[Source]]:

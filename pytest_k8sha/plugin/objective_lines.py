@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.model import Verdict
 
 
 def objective_lines(result: Mapping[str, Any]) -> Iterator[tuple[Verdict, str]]:
@@ -25,6 +23,13 @@ def objective_lines(result: Mapping[str, Any]) -> Iterator[tuple[Verdict, str]]:
     lines = [Timeline.read(data) for data in result["timelines"]]
     objectives = [clause.text for line in lines for clause in line.objective]
     for line in lines:
+        # A test that only prints its results passes, so the outage must not go unnoticed.
+        sent = sum(line.outcomes.values()) - line.lost
+        failed = sent - line.outcomes.get("ok", 0)
+        if failed and not (line.objective or result["check"]):
+            text = f"{name}, no objective: {failed} of {sent} requests to {line.subject} failed"
+            yield Verdict.NOT_EVALUATED, one_line(text)
+
         for clause in line.objective:
             text = f"{name}, {line.describe(clause)}"
             if objectives.count(clause.text) > 1:

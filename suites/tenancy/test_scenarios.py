@@ -25,4 +25,5 @@ def test_a_tenant_is_isolated_from_its_neighbour(cluster, tenant, neighbour, agn
 
     assert not tenant.can_reach("service/k8sha-web", neighbour.namespace)
     assert not tenant.admin.may("delete", "pods", namespace=neighbour.namespace)
-    assert not tenant.admin.may("get", "secrets", namespace=neighbour.namespace)
+    for user in tenant.people():  # with its service accounts
+        assert not user.may("get", "secrets", namespace=neighbour.namespace)

@@ -31,6 +31,11 @@ def test_never_restored(cluster):
     cluster.apply(SECRET)
     cluster.backup()
 
+def test_only_the_original_is_read(cluster):
+    cluster.apply(POD)
+    cluster.restore(cluster.backup(), cluster.create_namespace())
+    assert cluster.get("pod/shop")
+
 def test_nothing_deleted(cluster):
     cluster.apply(SECRET)
     cluster.restore(cluster.backup())
@@ -100,7 +105,7 @@ def test_the_record_has_the_method_and_unsaved_volumes_but_no_secret(real: Inner
 def test_no_forgotten_step_passes(real: Inner) -> None:
     real.write(APPLICATION + FORGOTTEN_STEPS)
 
-    real.run().assert_outcomes(passed=1, failed=4)
+    real.run().assert_outcomes(passed=1, failed=5)
 
     (passed,) = [name for name, result in real.results().items() if result["verdict"] == "passed"]
     assert passed.startswith("test_control")

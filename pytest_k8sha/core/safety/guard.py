@@ -141,6 +141,8 @@ class Guard:
     observer: Observer | None = None
     is_lost: bool = False
     """Whether a test has frozen the cluster, so that a request would only wait for its timeout."""
+    unread: set[str] = field(default_factory=set)
+    """The namespaces that a test has restored, until it sends a request about an object in them."""
 
     def __post_init__(self) -> None:
         self._foreign: set[str] = set()
@@ -175,6 +177,8 @@ class Guard:
         self.learn_secrets(path, body)
         if self.is_lost:
             raise ClusterLost(self.cluster, method=method, path=path)
+        if self.unread:
+            self.unread.discard(Target.of(path).namespace)
 
         if _UNCLEAR.search(path) or ("%" in path and escape(unquote(path)) != path):
             raise ImpactRefused(

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import blocks, clock
 from pytest_k8sha.faults.probes.outage import Fault
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
@@ -22,6 +22,8 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 class FaultObserver:
     """A running measurement. For each fault, the methods are called in this order."""
+
+    sends_requests = False
 
     def before_fault(self, event: FaultEvent) -> None:
         """Called before the injection. An error prevents the fault."""
@@ -61,6 +63,9 @@ class FaultEvent:
 
         for observer in observers():
             observer.mark(self)
+
+        if not any(observer.sends_requests for observer in observers()):
+            blocks.note_unmeasured_fault(self.fault.name)
 
     def before_undo(self) -> None:
         """Lets the measurements finish what they must do while the fault is in effect."""

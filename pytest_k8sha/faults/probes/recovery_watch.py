@@ -28,6 +28,8 @@ class RecoveryWatch(FaultObserver):
     With ``only_blocks``, a fault that has a duration of its own is undone on time.
     """
 
+    sends_requests = True
+
     def __init__(self, probe: Probe, *, only_blocks: bool = False) -> None:
         self.probe = probe
         self.events: list[FaultEvent] = []

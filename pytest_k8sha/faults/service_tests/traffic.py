@@ -138,9 +138,8 @@ class Traffic:
         return {"rate": rate, "timeout": timeout, "objective": spec.objective}
 
     def _state(self, namespaces: Sequence[str]) -> set[str] | None:
-        """Returns a value that differs after a change to a container or a Service; None if no objective needs it."""
-        clauses = self.probe.objective.clauses if self.probe.objective else ()
-        if not any(clause.figure == "recovery" for clause in clauses):
+        """Returns a value that differs after a change to a container or a Service; None without an objective."""
+        if self.probe.objective is None:
             return None
 
         state = set()

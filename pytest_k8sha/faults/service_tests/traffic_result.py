@@ -69,15 +69,34 @@ class TrafficResult:
             incomplete = str(error)
 
         # Gaps in the samples prevent a pass, but the failures around them have happened.
-        doubt = incomplete or self.watch.doubt or self._unused_standby(outage)
+        doubt = (
+            incomplete or self.watch.doubt or self._missed_fault() or self._unused_standby(outage)
+        )
         judgements = enforcement.evaluate(outage, doubt)
         self._report(outage, judgements)
 
         enforcement.enforce(self.subject, outage, judgements)
         if incomplete:
             raise Inconclusive(incomplete)
-        if not judgements:
+        if judgements:
+            blocks.check_at_end(self._check_later_faults)
+        else:
             blocks.check_at_end(lambda: self._check_unread(outage))
+
+    def _missed_fault(self) -> str:
+        """Describes a fault that the test has injected outside of this traffic, if nothing happened during it."""
+        faults = blocks.unmeasured_faults()
+        if self.watch.probe.faults or not faults:
+            return ""
+        return (
+            f"the traffic was not running when the fault began ({faults[0]}); "
+            "start it first, as in `with traffic, fault:`, and inject the fault inside its block"
+        )
+
+    def _check_later_faults(self) -> None:
+        problem = self._missed_fault()
+        if problem:
+            raise Inconclusive(problem)
 
     def _narrowed(self, outage: Outage) -> Outage:
         """Starts the loss of a cluster at the last request that it answered. A busy container engine takes seconds to

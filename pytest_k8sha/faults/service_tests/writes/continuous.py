@@ -251,7 +251,8 @@ class ContinuousWrites(FaultObserver):
             raise self._failover_error
         if not self._faults:
             problem = f"no fault was injected into {name} during the writes, so none could be lost"
-            raise Inconclusive(problem, remedy=_NESTING)
+            remedy = "call writes on the cluster of the fault" if self._other_faults else _NESTING
+            raise Inconclusive(problem, remedy=remedy)
         if self._active_faults(self._faults):
             raise UsageError("the writes ended before their fault", remedy=_NESTING)
 

@@ -18,7 +18,7 @@ from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability
 from pytest_k8sha.rules.tenancy.network.rules import Rules
-from pytest_k8sha.rules.tenancy.reach import attempts, controls, sources, targets
+from pytest_k8sha.rules.tenancy.reach import attempts, controls, loopholes, sources, targets
 from pytest_k8sha.rules.tenancy.reach.conclusion import conclude
 from pytest_k8sha.rules.tenancy.request_names import require_namespace
 from pytest_k8sha.rules.tenancy.tenant import Tenant
@@ -93,7 +93,17 @@ def _measure(
 
     not_sent = [attempt for attempt in planned if attempt.destination.protocol != TCP]
     name = f"port {port} of {target}" if port else str(target)
-    return conclude(str(source), name, sent + not_sent, needs_all=needs_all)
+    result = conclude(str(source), name, sent + not_sent, needs_all=needs_all)
+    if opened:
+        return result
+
+    # If a fault or an add-on blocks what the policies allow, their ranges say nothing.
+    are_denied = not any(each.decision.allowed for each in sent if each.destination.is_primary)
+    if are_denied and not port:
+        loopholes.require_no_open_range(rules, senders, target.pods)
+    if isinstance(source, Tenant):
+        loopholes.require_fixed_policies(source, rules, sent)
+    return result
 
 
 def _opened_by_policies(

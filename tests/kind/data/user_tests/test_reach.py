@@ -50,6 +50,32 @@ def test_tenants_are_isolated_again_in_the_next_test(cluster, tenant, neighbour)
     assert not tenant.admin.may("get", "secrets", namespace=neighbour.namespace)
 
 
+def test_an_open_range_of_ports_is_no_isolation(cluster, tenant, neighbour):
+    ports = [{"port": 9000, "endPort": 9100}]
+    cluster.apply([WEB, policy("metrics", ingress=[{"ports": ports}])], neighbour.namespace)
+    cluster.apply(policy("any-egress", egress=[{}]), tenant.namespace)
+
+    with pytest.raises(Inconclusive, match="/metrics"):
+        tenant.can_reach("service/guestbook", neighbour.namespace)
+
+
+def test_an_egress_policy_isolates_until_the_tenant_may_change_it(cluster, tenant):
+    cluster.apply(WEB)
+    assert not tenant.can_reach("service/guestbook")
+
+    binding = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "RoleBinding",
+        "metadata": {"name": "edit-policies"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit"},
+        "subjects": [{"kind": "User", "name": tenant.admin.user}],
+    }
+    cluster.apply(binding, tenant.namespace)
+
+    with pytest.raises(Inconclusive, match="egress"):
+        tenant.can_reach("service/guestbook")
+
+
 def test_a_target_that_answers_nobody_is_inconclusive(cluster, tenant, neighbour):
     cluster.apply([WEB, service("wrong-port", 8099)], neighbour.namespace)
 

@@ -21,6 +21,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.probes.availability import availability
 from pytest_k8sha.faults.probes.fault_events import announced
 from pytest_k8sha.faults.service_tests import traffic
+from pytest_k8sha.plugin.objective_lines import objective_lines
 
 pytestmark = pytest.mark.slow
 
@@ -216,3 +217,30 @@ def test_lost_writes_fail_the_test_and_the_traffic_is_still_evaluated(shop, erro
 
     assert failure.value is lost_writes
     assert shop.verdicts() == [verdict]
+
+
+def test_traffic_that_starts_after_the_fault_is_inconclusive(shop):
+    with pytest.raises(Inconclusive), shop.fault(errors=0), shop.traffic("downtime <= 20s"):
+        pass
+
+    assert shop.verdicts() == ["inconclusive"]
+
+
+def test_traffic_that_ends_before_the_fault_is_inconclusive(shop):
+    with shop.traffic("downtime <= 20s"):
+        pass
+    with shop.fault(errors=0):
+        pass
+
+    with pytest.raises(Inconclusive):
+        end_test()
+
+
+def test_the_summary_shows_failed_requests_that_the_test_has_only_read(shop):
+    with shop.traffic() as users:
+        shop.fail(3)
+    result = {"nodeid": "test_shop.py::test_it", "check": "", "timelines": shop.judge.timelines}
+
+    [(_, line)] = objective_lines(result)
+
+    assert f"{users.failed} of {users.sent} " in line
