@@ -183,6 +183,8 @@ class Chaos:
         ``variables`` fill in ``${name}``. Raises `Inconclusive` if a fault had no effect or cannot be injected.
         """
         own_probe, sources = _split_arguments(probe, orders)
+        self._validate_probe(own_probe or self._running_probe())
+
         with self._never_skipped():
             experiments = self._experiments(sources, namespace, variables)
             with self._judging(experiments, own_probe) as measuring:
@@ -207,6 +209,7 @@ class Chaos:
         The marker's abort condition is evaluated in ``live.hold(seconds)``, and at the end of the block.
         """
         own_probe, sources = _split_arguments(probe, () if order is None else (order,))
+        self._validate_probe(own_probe or self._running_probe())
         return must_enter("chaos.running", self._running(own_probe, sources, namespace, variables))
 
     @contextmanager

@@ -71,7 +71,9 @@ def test_a_test_of_the_whole_fleet_has_a_turn_on_each_cluster(
     fixtures: list[str], taken: list[str], tmp_path: Path
 ) -> None:
     """A test of one cluster that restores into another one is not disturbed there."""
-    item: Any = SimpleNamespace(stash=pytest.Stash(), fixturenames=fixtures)
+    item: Any = SimpleNamespace(
+        stash=pytest.Stash(), fixturenames=fixtures, get_closest_marker={}.get
+    )
     needs = Needs(Impact.OBSERVE)
     item.stash[CASE] = Case(
         item, None, needs, cluster="east", everywhere=False, overlooks=False, judged=True

@@ -35,7 +35,7 @@ def chaos(objective: str | None = None, abort: str | None = None) -> Chaos:
 def test_a_marker_that_needs_a_probe_gets_one(how: str, terms: dict[str, str]) -> None:
     """An objective that no probe would judge, and an abort condition that no probe would evaluate, are mistakes of the
     test."""
-    with pytest.raises(UsageError, match="need a probe"):
+    with pytest.raises(UsageError, match=r"cluster\.traffic"):
         getattr(chaos(**terms), how)()
 
 
