@@ -203,13 +203,15 @@ def test_a_probe_of_a_service_names_traffic() -> None:
     assert "cluster.traffic" in raised.value.remedy
 
 
-@pytest.mark.parametrize(("errors", "verdict"), [(0, "passed"), (5, "failed")])
-def test_lost_writes_fail_the_test_and_the_traffic_is_still_evaluated(shop, errors, verdict):
+@pytest.mark.parametrize(
+    ("objective", "verdict"), [("downtime <= 20s", "passed"), ("error_rate <= 1%", "failed")]
+)
+def test_lost_writes_fail_the_test_and_the_traffic_is_still_evaluated(shop, objective, verdict):
     lost_writes = blocks.ObjectiveMissed("3 writes are lost")
 
     def lose_writes():
-        with shop.traffic("error_rate <= 1%", rate=20):
-            shop.fail(errors)
+        with shop.traffic(objective):
+            shop.fail(2)
             raise lost_writes
 
     with pytest.raises(AssertionError) as failure:
