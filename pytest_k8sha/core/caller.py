@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ast
+import linecache
 import sys
 import warnings
 from collections.abc import Iterator
@@ -22,6 +24,37 @@ def folder() -> Path:
 def is_polling() -> bool:
     """Whether `eventually` repeats the call, so that an empty result is expected at first."""
     return any(is_internal(frame) and frame.f_code.co_name == "eventually" for frame in _frames())
+
+
+def is_asserting_equality() -> bool:
+    """Whether the call is part of ``assert … == …`` or ``assert … is …``."""
+    for statement in _statements():
+        match statement:
+            case ast.Assert(ast.Compare(ops=[ast.Eq() | ast.Is()])):
+                return True
+    return False
+
+
+def is_printing() -> bool:
+    """Whether the result of the call is only printed or logged."""
+    for statement in _statements():
+        match statement:
+            case ast.Expr(ast.Call(ast.Name("print") | ast.Attribute(attr="debug" | "info"))):
+                return True
+    return False
+
+
+def _statements() -> list[ast.stmt]:
+    """Returns the statements that contain the calling line; none if its source is not available."""
+    frame = _user_frame()
+    source = "".join(linecache.getlines(frame.f_code.co_filename))
+    try:
+        tree = ast.parse(source)
+    except SyntaxError:  # the file has been edited since it was imported
+        return []
+
+    statements = [node for node in ast.walk(tree) if isinstance(node, ast.stmt)]
+    return [each for each in statements if each.lineno <= frame.f_lineno <= (each.end_lineno or 0)]
 
 
 def is_internal(frame: FrameType) -> bool:

@@ -23,7 +23,7 @@ def objective_lines(result: Mapping[str, Any]) -> Iterator[tuple[Verdict, str]]:
     lines = [Timeline.read(data) for data in result["timelines"]]
     objectives = [clause.text for line in lines for clause in line.objective]
     for line in lines:
-        # A test that only prints its results passes, so the outage must not go unnoticed.
+        # A test can read its results and assert nothing, so the outage must not go unnoticed.
         sent = sum(line.outcomes.values()) - line.lost
         failed = sent - line.outcomes.get("ok", 0)
         if failed and not (line.objective or result["check"]):

@@ -5,10 +5,11 @@ The suites judge their probes themselves, and use `pytest_k8sha.faults.probes.av
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core import blocks
+from pytest_k8sha.core import blocks, caller
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.faults.probes import enforcement
@@ -20,6 +21,7 @@ from pytest_k8sha.faults.probes.summary import summary
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
+    from pytest_k8sha.faults.probes.outage import Outage
     from pytest_k8sha.faults.probes.target import Target
     from pytest_k8sha.rules.judge import Judge
 
@@ -31,6 +33,7 @@ class _EnforcedProbe(Probe):
 
     _verdict: Verdict | None = None
     """What `judge` has reported."""
+    _is_asserted = False
 
     def __enter__(self) -> Self:
         blocks.note_entered(self)
@@ -60,7 +63,19 @@ class _EnforcedProbe(Probe):
         super().judge(judge, subject, name=name, about=about)
         self._verdict = self.outage().verdict()
 
+    def outage(self) -> Outage:
+        outage = super().outage()
+        return replace(outage, on_verdict=lambda: self._note_verdict(outage))
+
+    def _note_verdict(self, outage: Outage) -> None:
+        if caller.is_asserting_equality() and outage.verdict() is not Verdict.PASSED:
+            self._is_asserted = True
+
     def _enforce(self) -> None:
+        # A test that asserts the verdict itself may expect a failure.
+        if self._is_asserted:
+            return
+
         # A pass from inside the block does not cover the requests that followed it.
         if self._verdict in {None, Verdict.PASSED}:
             outage = self.outage()

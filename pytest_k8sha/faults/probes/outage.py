@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import groupby
@@ -151,6 +151,8 @@ class Outage:
     """Whether a baseline was measured before the first fault. If so, existing errors do not fail a clause."""
     unrecovered: Sequence[Fault] = ()
     """The faults that were undone before the service had recovered. The outage then has no known length."""
+    on_verdict: Callable[[], None] | None = field(default=None, repr=False, compare=False)
+    """Called when `verdict` evaluates the probe's own objective."""
 
     @cached_property
     def steady_errors(self) -> SteadyErrors | None:
@@ -353,6 +355,9 @@ class Outage:
 
     def verdict(self, objective: str | Objective | None = None) -> Verdict:
         """Returns failed if any clause fails, passed if all pass, and otherwise inconclusive."""
+        if self.on_verdict and objective is None:
+            self.on_verdict()
+
         verdicts = {judgement.verdict for judgement in self.judgements(objective)}
         if Verdict.FAILED in verdicts:
             return Verdict.FAILED

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core import caller
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.faults.probes.enforcement import NO_FAULT, describe_requests
 from pytest_k8sha.faults.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
@@ -46,6 +47,10 @@ class MeasuredUsers:
             )
         return self._outage
 
+    def _note_read(self, metric: str) -> None:
+        if not caller.is_printing():
+            self.read.add(metric)
+
     def _rescued(self, outage: Outage) -> bool:
         """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
         if outage.unrecovered:
@@ -64,18 +69,18 @@ class MeasuredUsers:
 
     @property
     def failed(self) -> int:
-        self.read.add("failed")
+        self._note_read("failed")
         return self._measured().failed
 
     @property
     def downtime(self) -> float:
-        self.read.add("downtime")
+        self._note_read("downtime")
         outage = self._measured()
         return math.inf if self._rescued(outage) else outage.total.hi
 
     @property
     def recovery(self) -> float:
-        self.read.add("recovery")
+        self._note_read("recovery")
         recovery = self._measured().recovery
         if recovery is None:
             raise Inconclusive(NO_FAULT)
@@ -85,11 +90,11 @@ class MeasuredUsers:
 
     @property
     def answered_by(self) -> Counter[str]:
-        self.read.add("answered_by")
+        self._note_read("answered_by")
         return self._measured().instances
 
     def latency(self, share: float = 0.99) -> float:
-        self.read.add("latency")
+        self._note_read("latency")
         return self._measured().latency(share).hi
 
     def __repr__(self) -> str:

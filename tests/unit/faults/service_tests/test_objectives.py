@@ -246,3 +246,29 @@ def test_the_summary_shows_failed_requests_that_the_test_has_only_read(shop):
     [(_, line)] = objective_lines(result)
 
     assert f"{users.failed} of {users.sent} " in line
+
+
+def test_printing_the_results_does_not_accept_failed_requests(shop):
+    with shop.traffic() as users:
+        shop.fail(1)
+    print(f"{users.failed} requests failed")  # noqa: T201
+
+    with pytest.raises(AssertionError):
+        end_test()
+
+
+def test_a_test_may_assert_that_its_probe_misses_the_objective(shop):
+    with pytest_k8sha.availability(shop.url, rate=5, objective="error_rate <= 1%") as probe:
+        shop.fail(2)
+
+    assert probe.outage().verdict() == "failed"
+    end_test()
+
+
+def test_reading_the_verdict_does_not_accept_a_missed_objective(shop):
+    with pytest_k8sha.availability(shop.url, rate=5, objective="error_rate <= 1%") as probe:
+        shop.fail(2)
+    assert probe.outage().verdict()  # each verdict is true
+
+    with pytest.raises(AssertionError):
+        end_test()
