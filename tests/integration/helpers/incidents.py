@@ -94,8 +94,10 @@ class Incident(BaseModel, extra="forbid"):
 
     def series(self) -> Iterator[str]:
         """Yields what the kubelets and node-exporter would expose to Prometheus."""
+        # Without the name of a node, the series of a claim would count as those of another cluster.
+        first_node, _, _ = next(self.named_nodes())
         for claim, amounts in self.volumes.items():
-            labels = f'namespace="{self.name}",persistentvolumeclaim="{claim}"'
+            labels = f'node="{first_node}",namespace="{self.name}",persistentvolumeclaim="{claim}"'
             for name, amount in amounts.items():
                 yield f"kubelet_volume_stats_{name}_bytes{{{labels}}} {parse(amount)}"
 
