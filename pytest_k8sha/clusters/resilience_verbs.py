@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
+from pytest_k8sha.clusters.verbs.references import resolve
 from pytest_k8sha.clusters.verbs.verbs import START, Verbs
 from pytest_k8sha.core.errors import UsageError
 
@@ -334,6 +335,12 @@ class ResilienceVerbs(Verbs):
         self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
 
     def _ready_workload(self, reference: Reference, namespace: str) -> Object:
+        # The StatefulSet that the test has just applied may not have created this pod yet.
+        target = self._target(reference, namespace)
+        is_pod = resolve(self.client, target.kind).kind == "Pod"
+        if is_pod and target.find() is None:
+            self.await_applied()
+
         workload = self.wait(self.get(reference, namespace))  # a misspelt name is reported at once
         self.await_applied()
         return workload

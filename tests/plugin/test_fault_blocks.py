@@ -37,9 +37,37 @@ def test_nodes_are_down_only_during_the_block(cluster, fault):
     assert all(map(is_ready, nodes.list()))
 """
 
+# The controller creates db-1 only after db-0 has been ready for two seconds.
+STATEFUL_SET = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  replicas: 2
+  minReadySeconds: 2
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers: [{name: db, image: "db:1"}]
+"""
+
+KILL_A_MEMBER = """
+def test_kill(cluster):
+    cluster.apply("db.yaml")
+    assert cluster.kill("pod/db-1") == "db-1"
+"""
+
 
 def test_each_fault_lasts_for_its_block(real: Inner) -> None:
     shutil.copytree(MANIFESTS, real.pytester.path / "k8s")
     real.write(TESTS)
 
     real.run().assert_outcomes(passed=4)
+
+
+def test_a_fault_waits_until_its_pod_is_created(real: Inner) -> None:
+    real.pytester.makefile(".yaml", db=STATEFUL_SET)
+    real.write(KILL_A_MEMBER)
+
+    real.run().assert_outcomes(passed=1)
