@@ -63,6 +63,14 @@ def test_chaos_mesh_files_run_by_a_call_and_by_the_marker(team, chaos_mesh):
     assert team.passes(f"--noconftest {file} {CLUSTERS},chaos_mesh={chaos_mesh}", GOOD)
 
 
+def test_the_patterns_of_operator_tests_need_no_other_call(team, chaos_mesh):
+    file = TESTS / "test_operator_patterns.py"
+
+    results = team.passes(f"--noconftest {file} {CLUSTERS},chaos_mesh={chaos_mesh}", GOOD)
+
+    assert len(results) == 3
+
+
 def test_the_guestbook_survives_a_killed_pod(team, chaos_mesh):
     assert team.passes(f"test_chaos.py {FLEET} {ONCE}", GOOD)
 
